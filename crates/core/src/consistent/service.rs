@@ -163,6 +163,12 @@ impl Service {
         self.queue.push(from, ask, share, site);
     }
 
+    /// The client of a blocking call has gone.
+    pub(crate) fn cancel(&mut self, call: CallId) {
+        self.queue.close(call);
+        self.is_sweep_due |= self.database.on_cancelled(call);
+    }
+
     /// What it holds in memory beside the log. The job that runs stands for what it will write.
     pub(crate) fn held(&self) -> Held {
         let task = self.running.as_ref().and_then(|running| running.task.as_ref());

@@ -1,5 +1,7 @@
 //! Status views of a node's consistent buckets.
 
+use torc_txn::SweepBacklog;
+
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::group_view::{GroupView, MemberView};
 use crate::consistent::group::BucketGroup;
@@ -28,6 +30,19 @@ impl Groups {
         members
             .map(|member| member.transfer.records_left(&member.journal))
             .sum()
+    }
+
+    /// What the expiry sweep is behind with, in all groups that this node leads.
+    #[must_use]
+    pub(crate) fn sweep_backlog(&self) -> SweepBacklog {
+        let members = self.groups.values().filter_map(|group| group.member.as_ref());
+        let mut sum = SweepBacklog::default();
+        for service in members.filter_map(|member| member.service.as_ref()) {
+            let backlog = service.database.sweep_backlog();
+            sum.records = sum.records.saturating_add(backlog.records);
+            sum.lag_ms = sum.lag_ms.max(backlog.lag_ms);
+        }
+        sum
     }
 
     /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most

@@ -2,6 +2,7 @@
 //! and the operator.
 
 use super::Node;
+use crate::base::features;
 use crate::base::id::NodeId;
 use crate::cluster::Survey;
 use crate::gossip::Output;
@@ -11,6 +12,7 @@ use crate::gossip::message::GossipMessage;
 use crate::model::storage::{DiskSpace, StoreHealth};
 use crate::protocol::effect::{Effect, Notice};
 use crate::protocol::message::Message;
+use crate::protocol::work::Work;
 use crate::site::event::Event;
 
 /// The nonce of the probe that tells a leaving node which peers have heard the news. Gossip starts its own at random.
@@ -135,12 +137,14 @@ impl Node {
 
     /// What gossip says of this node.
     pub(super) fn load(&self) -> Load {
+        let may_tell_time = self.ring().cluster().has_feature(features::UPKEEP);
         Load {
             operations: self.operations.len() as u32,
             full: self.site.health.space != DiskSpace::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {
                 is_ready: usage.is_ready && !self.is_leaving,
+                transfers_seconds_left: self.backlog(Work::Transfers).seconds_left.filter(|_| may_tell_time),
                 ..usage
             }),
         }

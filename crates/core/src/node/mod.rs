@@ -2,7 +2,9 @@
 //! protocol that it concerns, and whatever these ask of one another is done before the step ends.
 
 mod admission;
+mod backlogs;
 mod backpressure;
+mod bulk;
 mod clients;
 mod fast_reads;
 mod lag;
@@ -43,6 +45,7 @@ use crate::model::command::Command;
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::storage::{AtHand, BootState, ReplicaState, StoreReply};
 use crate::node::admission::WaitingRequest;
+use crate::node::bulk::Bulk;
 use crate::node::clients::Clients;
 use crate::node::recovery::Giving;
 use crate::protocol::effect::{Effect, Input, Outbox};
@@ -56,6 +59,8 @@ use crate::site::admission::Admission;
 use crate::site::backlog::Charge;
 use crate::site::event::Event;
 use crate::site::local::{Local, Origin, RunsAt};
+
+pub use self::backlogs::SWEEP;
 
 /// The heartbeat interval of an idle node, in milliseconds.
 const PULSE_MS: u64 = 5_000;
@@ -72,6 +77,7 @@ pub struct Node {
     site: Site,
     operations: Operations,
     admission: Admission<WaitingRequest>,
+    bulk: Bulk,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
@@ -144,6 +150,7 @@ impl Node {
             site,
             operations,
             admission: Admission::default(),
+            bulk: Bulk::default(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
             behind_until: Time(0),
@@ -235,6 +242,7 @@ impl Node {
         self.go_on_with_clients();
         self.settle(storage);
         self.let_in();
+        self.let_bulk_in();
         std::mem::swap(out, &mut self.site.out);
     }
 
@@ -246,6 +254,7 @@ impl Node {
             .next()
             .min(self.site.looks.next())
             .min(self.admission.due())
+            .min(self.bulk.due())
             .min(self.local_replica.due())
             .min(self.housekeeping_at)
             .min(self.gossip.next_deadline())
@@ -277,7 +286,7 @@ impl Node {
             return self.postponed.push((origin, Box::new(command), deadline));
         }
         let operations_max = match origin {
-            Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
+            Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
             // The items of an admitted batch are admitted too, as long as ids can tell them apart.
             Origin::Child(..) | Origin::Routine(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
         };
@@ -420,6 +429,7 @@ impl Node {
         self.judge_disk();
         self.local_replica.tighten();
         self.look_at_transfers();
+        self.look_at_sweeps();
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
         });
@@ -522,6 +532,7 @@ impl Node {
                 self.admission.leave();
                 self.reply(request, outcome);
             }
+            Origin::Bulk(request) => self.on_bulk_ended(request, outcome),
             Origin::Forwarder(node, op) => {
                 self.leave_forwarded(node, op);
                 self.site

@@ -191,6 +191,9 @@ pub struct Background {
     /// The backlog of tombstone GC when its floor was last doubled.
     gc_raised_at_records: u64,
     trends: [Trend; Work::ALL.len()],
+    /// The backlog of the expiry sweep in the groups that this node leads. The sweep takes turns with their clients,
+    /// and so has no pace.
+    pub(crate) sweep: Trend,
 }
 
 impl Default for Background {
@@ -206,7 +209,8 @@ impl Default for Background {
             scrub_needs: ScrubNeeds::default(),
             gc_doublings: 0,
             gc_raised_at_records: 0,
-            trends: Default::default(),
+            trends: Work::ALL.map(Trend::of),
+            sweep: Trend::default(),
         };
         background.share_out();
         background
@@ -247,6 +251,7 @@ impl Background {
     pub(crate) fn go_on(&mut self, now: Time, requests: u64, are_queueing: bool) {
         if self.controller.go_on(now, requests, are_queueing) {
             self.trends.iter_mut().for_each(|trend| trend.go_on(now));
+            self.sweep.go_on(now);
             self.follow_gc_backlog(now);
             self.share_out();
         }
@@ -299,6 +304,9 @@ impl Background {
             Work::TombstoneGc => &mut self.tombstone_gc,
             Work::Transfers => &mut self.transfers,
         };
+        if change.paused.is_some() || change.bytes_per_second.is_some() {
+            self.trends[work as usize].restart();
+        }
         if change.paused == Some(true) {
             pace.runs_called_off = pace.runs_asked;
         }

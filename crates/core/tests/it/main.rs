@@ -5,6 +5,7 @@ mod anti_entropy;
 mod ask;
 mod asked_runs;
 mod at_once;
+mod backlogs;
 mod basics;
 mod boots;
 mod catching_up;

@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::{Moment, Name, TimeIndex};
 
 use crate::error::Result;
 use crate::items::write::delete;
@@ -44,6 +44,8 @@ struct Schedule {
     search_due_ms: u64,
     /// Records written since the last turn. The next one grows by as much, to keep up with the writers.
     added: u32,
+    /// Since when each turn has left records that are due, in the group's time.
+    behind_since_ms: Option<u64>,
 }
 
 impl Schedule {
@@ -60,6 +62,21 @@ impl Schedule {
 
     fn is_due(&self, now: u64) -> bool {
         self.queue.first().is_some_and(|(second, _)| *second <= now)
+    }
+
+    /// For how long the oldest record has waited. An item may be written with a date that is long past.
+    fn lag_ms(&mut self, moment: &Moment) -> Option<u64> {
+        let seconds = self
+            .queue
+            .first()
+            .map(|(second, _)| second)
+            .into_iter()
+            .chain(self.put_off.values());
+        let first = seconds.min().map(|second| second.saturating_mul(1_000));
+        let since_ms = self.behind_since_ms.take().unwrap_or(moment.time_ms);
+        let lag_ms = moment.wall_ms.checked_sub(first?)?;
+        self.behind_since_ms = Some(since_ms);
+        Some(lag_ms.min(moment.time_ms.saturating_sub(since_ms)))
     }
 
     fn visit(&mut self, now: u64) -> Option<(Slot, Position)> {
@@ -110,6 +127,7 @@ pub(super) async fn turn(pool: &Pool) -> bool {
         bytes: 0,
         tables: BTreeMap::new(),
     };
+    let records_max = turn.records_left;
     while !turn.is_over() {
         let Some((slot, from)) = schedule.borrow_mut().visit(turn.now) else {
             break;
@@ -121,6 +139,12 @@ pub(super) async fn turn(pool: &Pool) -> bool {
         if let Some(next) = next {
             schedule.note(slot, next);
         }
+    }
+    let swept = u64::from(records_max - turn.records_left);
+    let lag_ms = schedule.borrow_mut().lag_ms(&moment);
+    match lag_ms {
+        Some(lag_ms) => pool.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
+        None => pool.tx.note_swept(TimeIndex::OfLanguage, swept, None),
     }
     is_searching || schedule.borrow().is_due(turn.now)
 }

@@ -166,6 +166,23 @@ fn a_thousand_idle_tables_cost_the_sweep_no_read() {
 }
 
 #[test]
+fn expired_items_lag_since_the_sweep_has_known_of_them_and_not_since_their_date() {
+    let mut db = Db::default();
+    fill(&mut db, "expiring", 0, NOW);
+    db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
+    (0..1_000).for_each(|id| put(&mut db, "expiring", id, until(NOW - 86_400)));
+    db.pool.0.change_leader();
+    for _ in 0..3 {
+        db.pool.0.pass(1_000);
+        db.pool.0.sweep_once();
+    }
+    let backlog = db.pool.0.database().sweep_backlog();
+    assert!(backlog.lag_ms == 2_000 && backlog.records >= 100, "{backlog:?}");
+    wait(&mut db, 0);
+    assert_eq!(db.pool.0.database().sweep_backlog().records, 0);
+}
+
+#[test]
 fn each_piece_is_bounded_and_gives_all_work_a_turn() {
     let mut db = Db::default();
     fill(&mut db, "dropped", 3_000, NOW);

@@ -2,9 +2,9 @@
 //! `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
 
 use torc_core::protocol::work::PaceChange;
-use torc_core::site::background::Pace;
+use torc_core::site::background::{Backlog, Pace};
 
-use crate::http::api::{PaceBody, PaceView};
+use crate::http::api::{BacklogView, PaceBody, PaceView};
 use crate::http::object;
 use crate::http::problem::Problem;
 
@@ -29,11 +29,24 @@ pub(crate) fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
 
 impl PaceView {
     #[must_use]
-    pub fn of(pace: &Pace, run_going: bool) -> Self {
+    pub fn of(pace: &Pace, run_going: bool, backlog: Backlog) -> Self {
         Self {
             paused: pace.paused,
             bytes_per_second: pace.bytes_per_second,
             run_going,
+            backlog: BacklogView::of(backlog),
+        }
+    }
+}
+
+impl BacklogView {
+    #[must_use]
+    pub fn of(backlog: Backlog) -> Self {
+        Self {
+            records: backlog.records,
+            trend_per_second: backlog.records_per_second,
+            eta_seconds: backlog.seconds_left,
+            lag_seconds: backlog.lag_ms / 1_000,
         }
     }
 }

@@ -7,6 +7,7 @@ use torc_core::site::background::BUDGET_MAX;
 use torc_frontends::http::api::{PaceBody, PaceView};
 
 use super::failure::{Failure, Intent};
+use super::status::backlog_text;
 use super::{Session, typed, values};
 use crate::config::ByteSize;
 
@@ -63,7 +64,7 @@ pub struct AdminArgs {
     rate: Option<ByteSize>,
 }
 
-/// Changes what the flags name, and prints the settings in force.
+/// Changes what the flags name, and prints the settings in force and the backlog.
 pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
     let change = PaceBody {
         paused: (args.pause || args.resume).then_some(args.pause),
@@ -76,15 +77,43 @@ pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
         session.send(Intent::Write, Method::POST, args.work.path(), &[], &json!(change))?
     };
     let pace: PaceView = typed(&answer)?;
-    let ceiling = match pace.bytes_per_second {
-        BUDGET_MAX.. => "without a ceiling".into(),
-        rate => format!("at most {}/s", ByteSize(rate)),
-    };
-    let words = format!(
-        "{}, {ceiling}{}",
-        if pace.paused { "paused" } else { "running" },
-        if pace.run_going { "; a run is under way" } else { "" }
-    );
-    session.tell(&answer, &words);
+    session.tell(&answer, &words(&pace));
     Ok(())
+}
+
+fn words(pace: &PaceView) -> String {
+    let state = if pace.paused { "paused" } else { "running" };
+    let rate = ByteSize(pace.bytes_per_second).to_string();
+    let mut parts = vec![match pace.bytes_per_second {
+        BUDGET_MAX.. => format!("{state}, without a ceiling"),
+        _ if rate.ends_with('B') => format!("{state}, at most {rate}/s"),
+        _ => format!("{state}, at most {rate} bytes/s"),
+    }];
+    if pace.run_going {
+        parts.push("a run is under way".into());
+    }
+    if pace.backlog.records > 0 {
+        parts.push(format!("backlog: {}", backlog_text(&pace.backlog)));
+    }
+    parts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ceiling_has_a_unit_and_the_backlog_its_outlook() {
+        let told = |answer| words(&serde_json::from_value(answer).expect("a pace"));
+        let of_old_release = json!({ "paused": true, "bytes_per_second": 500_000, "run_going": false });
+        assert_eq!(told(of_old_release), "paused, at most 500000 bytes/s");
+        let shrinking = json!({
+            "paused": false, "bytes_per_second": 2 << 20, "run_going": false,
+            "backlog": 900, "trend_per_second": -30, "eta_seconds": 30,
+        });
+        assert_eq!(
+            told(shrinking),
+            "running, at most 2MiB/s; backlog: 900 records, about 30 seconds left"
+        );
+    }
 }

@@ -7,6 +7,7 @@ use clap::Args;
 use indicatif::{HumanBytes, HumanDuration};
 use serde_json::Value;
 use torc_frontends::http::StatusView;
+use torc_frontends::http::api::BacklogView;
 
 use super::bucket::shown;
 use super::failure::Failure;
@@ -96,12 +97,8 @@ fn summary(status: &StatusView) -> Vec<String> {
             format!("bucket {}: {:.0} %", transfer.bucket, transfer.share_done * 100.0),
         ));
     }
-    for work in status.background.iter().filter(|work| work.backlog > 0) {
-        let outlook = match work.eta_seconds {
-            Some(seconds) => format!("about {} left", HumanDuration(Duration::from_secs(seconds))),
-            None => format!("{:+} a second", work.trend_per_second),
-        };
-        rows.push(("backlog", format!("{}: {} records, {outlook}", work.work, work.backlog)));
+    for work in status.background.iter().filter(|work| work.backlog.records > 0) {
+        rows.push(("backlog", format!("{}: {}", work.work, backlog_text(&work.backlog))));
     }
     if status.scrub.running {
         rows.push((
@@ -117,6 +114,20 @@ fn summary(status: &StatusView) -> Vec<String> {
     );
     let lines = rows.into_iter().map(|(name, text)| format!("{name:9}{text}"));
     lines.chain([String::new()]).collect()
+}
+
+pub(super) fn backlog_text(backlog: &BacklogView) -> String {
+    let time = |seconds| HumanDuration(Duration::from_secs(seconds));
+    let mut parts = vec![format!("{} records", backlog.records)];
+    if backlog.lag_seconds > 0 {
+        parts.push(format!("{} behind", time(backlog.lag_seconds)));
+    }
+    if let Some(seconds) = backlog.eta_seconds {
+        parts.push(format!("about {} left", time(seconds)));
+    } else if backlog.trend_per_second != 0 {
+        parts.push(format!("{:+} a second", backlog.trend_per_second));
+    }
+    parts.join(", ")
 }
 
 /// `a.b.c  value` for every leaf.

@@ -5,6 +5,7 @@
 //! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
 //! The stub's wall clock reading is that of its dropping.
 
+use crate::backlog::TimeIndex;
 use crate::error::Result;
 use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::limits::PAGE_RECORDS_MAX;
@@ -29,6 +30,7 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         REST_MS_MAX.min(kept_ms / 8)
     };
     if feed.topics == 0 || (rested_from_ms > 0 && now_ms < rested_from_ms.saturating_add(rest_ms)) {
+        tx.note_swept(TimeIndex::Changes, 0, None);
         return false;
     }
     // If this piece is aborted, others get their turn.
@@ -75,13 +77,16 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
     let mut is_empty = false;
     let mut is_more = true;
+    let (mut swept, mut lag_ms) = (0, 0);
     let mut stub: Option<(Name, Record)> = None;
     // Mostly nothing is old, and one record shows that.
     for _ in 0..2 {
         let page = tx.scan(range.clone()).await;
         for (name, value) in page.records {
             let revision = Position::of(&name).map_or(state.swept, |position| position.revision);
-            let young = Record::from_stored(&name, &value).filter(is_young);
+            let record = Record::from_stored(&name, &value);
+            let due_ms = record.as_ref().map(|record| record.time_ms.saturating_add(kept_ms));
+            let young = record.filter(is_young);
             if revision > state.floor && young.is_some() {
                 if !must_free_space(&moment) {
                     is_more = false;
@@ -90,6 +95,8 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
                 tx.state().draft.deleted.dropped_changes += 1;
             }
             state.swept = revision;
+            swept += 1;
+            lag_ms = due_ms.map_or(lag_ms, |due_ms| moment.time_ms.saturating_sub(due_ms));
             if !active(Mutant::FeedFloorStays) {
                 state.floor = state.floor.max(revision);
             }
@@ -119,7 +126,9 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     } else if Some(state) != stored {
         tx.put(topic.name(), state.encode());
     }
-    is_more && !is_empty
+    is_more &= !is_empty;
+    tx.note_swept(TimeIndex::Changes, swept, is_more.then_some(lag_ms));
+    is_more
 }
 
 impl Tx {

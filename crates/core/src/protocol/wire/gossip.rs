@@ -4,7 +4,7 @@
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
 //! state:    version | operations | full + slow × 2 + measured × 4, u8 | usage if measured | if dead: two nodes, u32
-//! usage:    busy u8 | disk u8 | ready u8 | data bytes | free bytes | copied bytes a second
+//! usage:    busy u8 | disk u8 | ready + timed × 2, u8 | data bytes | free bytes | copy rate | seconds left if timed
 //! ```
 
 use bytes::Bytes;
@@ -21,6 +21,9 @@ const PROBE: u32 = 3;
 const PROBE_REPLY: u32 = 4;
 const PROBE_FOR: u32 = 5;
 const PROBE_REPORT: u32 = 6;
+
+const READY: u8 = 1;
+const TIMED: u8 = 2;
 
 const FULL: u8 = 1;
 const SLOW: u8 = 2;
@@ -143,8 +146,11 @@ fn push_states(states: &[MemberState]) -> Bytes {
         let slow = if state.load.slow { SLOW } else { 0 };
         out.push(full | slow | state.load.usage.map_or(0, |_| MEASURED));
         if let Some(usage) = state.load.usage {
-            out.extend([usage.busy_percent, usage.disk_percent, u8::from(usage.is_ready)]);
-            for number in [usage.data_bytes, usage.free_bytes, usage.copied_bytes_per_second] {
+            let ready = if usage.is_ready { READY } else { 0 };
+            let timed = usage.transfers_seconds_left.map_or(0, |_| TIMED);
+            out.extend([usage.busy_percent, usage.disk_percent, ready | timed]);
+            let numbers = [usage.data_bytes, usage.free_bytes, usage.copied_bytes_per_second];
+            for number in numbers.into_iter().chain(usage.transfers_seconds_left) {
                 push_varint(&mut out, number);
             }
         }
@@ -205,17 +211,18 @@ fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
 }
 
 fn usage(cursor: &mut Cursor<'_>) -> Result<Usage, Malformed> {
-    let (busy_percent, disk_percent, ready) = (cursor.u8()?, cursor.u8()?, cursor.u8()?);
-    if busy_percent.max(disk_percent) > 100 || ready > 1 {
+    let (busy_percent, disk_percent, flags) = (cursor.u8()?, cursor.u8()?, cursor.u8()?);
+    if busy_percent.max(disk_percent) > 100 || flags & !(READY | TIMED) != 0 {
         return Err(Malformed);
     }
     Ok(Usage {
         busy_percent,
         disk_percent,
-        is_ready: ready == 1,
+        is_ready: flags & READY != 0,
         data_bytes: cursor.varint()?,
         free_bytes: cursor.varint()?,
         copied_bytes_per_second: cursor.varint()?,
+        transfers_seconds_left: (flags & TIMED != 0).then(|| cursor.varint()).transpose()?,
     })
 }
 

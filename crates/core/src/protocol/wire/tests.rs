@@ -133,6 +133,7 @@ fn gossip_has_these_bytes_for_ever() {
                 data_bytes: 1 << 20,
                 free_bytes: 3,
                 copied_bytes_per_second: 4,
+                transfers_seconds_left: None,
                 is_ready: true,
             }),
         },

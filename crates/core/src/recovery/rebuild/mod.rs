@@ -64,7 +64,6 @@ struct Pulling {
 /// A bucket's rebuild as a whole.
 #[derive(Clone, Copy, Debug)]
 struct Begun {
-    at: Time,
     /// Places that are pulled.
     done: usize,
 }
@@ -119,7 +118,7 @@ impl Rebuild {
             return true;
         }
         if aim == Aim::Restore {
-            self.begun.entry(place.1).or_insert(Begun { at, done: 0 });
+            self.begun.entry(place.1).or_insert(Begun { done: 0 });
         }
         self.left.insert((aim, place), sources);
         self.due = at;
@@ -145,6 +144,12 @@ impl Rebuild {
         }
         self.pulling.remove(&place);
         self.pulled.remove(&place);
+    }
+
+    /// True if nothing is left to pull.
+    #[must_use]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.left.is_empty()
     }
 
     /// When `go_on` is due, beside the node's housekeeping.
@@ -425,15 +430,6 @@ impl Rebuild {
             .flat_map(|sources| sources.waits_for(site))
             .collect();
         lacks.into_iter().collect()
-    }
-
-    /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while nothing of it is done.
-    #[must_use]
-    pub(crate) fn eta_ms(&self, bucket: BucketId, now: Time) -> Option<u64> {
-        let begun = self.begun.get(&bucket)?;
-        let share = Some(self.progress(bucket)).filter(|&share| share > 0.0)?;
-        let elapsed_us = now.0.saturating_sub(begun.at.0);
-        Some((elapsed_us as f64 / 1_000.0 * (1.0 - share) / share) as u64)
     }
 }
 

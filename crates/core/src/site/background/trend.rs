@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::base::time::Time;
+use crate::protocol::work::Work;
 
 /// The backlog is sampled this often, in milliseconds.
 const SAMPLE_MS: u64 = 5_000;
@@ -25,6 +26,8 @@ pub struct Backlog {
     pub seconds_left: Option<u64>,
     /// `None` unless it grows.
     pub growing_since: Option<Time>,
+    /// For how long its oldest record has been due; 0 unless the work knows that.
+    pub lag_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,9 +37,12 @@ struct Sample {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Trend {
+pub(crate) struct Trend {
+    /// The work is there at its start, so a backlog that rises is an estimate that is being learnt.
+    is_finite: bool,
     records: u64,
-    /// Since the backlog was last empty, the oldest first.
+    lag_ms: u64,
+    /// Since the backlog was last empty or its pace was changed, the oldest first.
     samples: VecDeque<Sample>,
     /// When this span began, and its low.
     span: Option<Sample>,
@@ -46,11 +52,33 @@ pub(super) struct Trend {
 }
 
 impl Trend {
-    pub(super) fn set(&mut self, records: u64) {
+    pub(super) fn of(work: Work) -> Self {
+        Self {
+            is_finite: work == Work::Transfers,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn set(&mut self, records: u64) {
         if records == 0 {
-            *self = Self::default();
+            *self = Self {
+                is_finite: self.is_finite,
+                ..Self::default()
+            };
+        }
+        if self.is_finite && self.samples.front().is_some_and(|first| records > first.records) {
+            self.restart();
         }
         self.records = records;
+    }
+
+    pub(crate) fn set_lag_ms(&mut self, lag_ms: u64) {
+        self.lag_ms = lag_ms;
+    }
+
+    /// Forgets the samples, which say nothing of the pace from now on. Since when the backlog has grown stays known.
+    pub(super) fn restart(&mut self) {
+        self.samples.clear();
     }
 
     /// Takes the samples that are due.
@@ -91,16 +119,30 @@ impl Trend {
         self.level.filter(has_grown).map(|level| level.at)
     }
 
-    pub(super) fn backlog(&self, now: Time) -> Backlog {
+    /// True if it has lost more on the whole than it has gained in between. A level backlog goes up and down.
+    fn falls_steadily(&self) -> bool {
+        let records = || self.samples.iter().map(|sample| sample.records).chain([self.records]);
+        let steps = records().zip(records().skip(1));
+        let gained = steps.fold(0_u64, |sum, (before, after)| {
+            sum.saturating_add(after.saturating_sub(before))
+        });
+        records()
+            .next()
+            .is_some_and(|first| first.saturating_sub(self.records) > gained)
+    }
+
+    pub(crate) fn backlog(&self, now: Time) -> Backlog {
         let first = self.samples.front().filter(|first| first.at.ms_until(now) >= 1_000);
         let slope = first.map_or(0.0, |first| {
             (self.records as f64 - first.records as f64) * 1_000.0 / first.at.ms_until(now) as f64
         });
+        let is_shrinking = slope < 0.0 && (self.is_finite || self.falls_steadily());
         Backlog {
             records: self.records,
             records_per_second: slope.round() as i64,
-            seconds_left: (slope < 0.0).then(|| (self.records as f64 / -slope).ceil() as u64),
+            seconds_left: is_shrinking.then(|| (self.records as f64 / -slope).ceil() as u64),
             growing_since: self.growing_since(),
+            lag_ms: self.lag_ms,
         }
     }
 }
@@ -111,7 +153,10 @@ mod tests {
 
     /// The backlog after so many seconds, in each of which it has these records.
     fn after(seconds: u64, records: impl Fn(u64) -> u64) -> Backlog {
-        let mut trend = Trend::default();
+        after_in(Trend::default(), seconds, records)
+    }
+
+    fn after_in(mut trend: Trend, seconds: u64, records: impl Fn(u64) -> u64) -> Backlog {
         for second in 0..=seconds {
             trend.set(records(second));
             trend.go_on(Time(second * 1_000_000));
@@ -126,9 +171,29 @@ mod tests {
             records: 90_000,
             records_per_second: -1_000,
             seconds_left: Some(90),
-            growing_since: None,
+            ..Backlog::default()
         };
         assert_eq!(backlog, expected);
+    }
+
+    #[test]
+    fn a_transfer_whose_size_is_being_learnt_does_not_seem_to_grow() {
+        let estimate = |second: u64| (100 + 40_000 * second).min(103_000 - 1_000 * second);
+        let at = |second| after_in(Trend::of(Work::Transfers), second, estimate);
+        assert_eq!(
+            [1, 2, 3, 4, 9].map(|second| at(second).records_per_second),
+            [0, 0, 0, -1_000, -1_000]
+        );
+        assert_eq!(at(9).seconds_left, Some(94));
+    }
+
+    #[test]
+    fn a_backlog_that_goes_up_and_down_has_no_time_left() {
+        let backlog = after(299, |second| 115_000 - second % 30 * 1_000);
+        assert!(
+            backlog.records_per_second < 0 && backlog.seconds_left.is_none(),
+            "{backlog:?}"
+        );
     }
 
     #[test]

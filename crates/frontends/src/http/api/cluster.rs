@@ -108,7 +108,7 @@ pub struct MovesView {
     pub to_clear: u32,
     /// Its recent transfer rate; 0 when idle.
     pub bytes_per_second: u64,
-    /// The time left at that rate; null when idle.
+    /// When its transfers will end, as in `background` of its status; null while it takes nothing, or can't tell.
     pub eta_seconds: Option<u64>,
 }
 

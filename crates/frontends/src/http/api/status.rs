@@ -55,16 +55,28 @@ pub struct StatusView {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct WorkView {
-    /// Its name in `/v1/admin/`.
+    /// Its name in `/v1/admin/`, or `sweep`: the expiry sweep of the groups that this node leads.
     pub work: String,
-    /// How fast it may go now.
-    pub bytes_per_second: u64,
+    /// How fast it may go now; null for the sweep, which takes turns with clients.
+    pub bytes_per_second: Option<u64>,
+    #[serde(flatten)]
+    pub backlog: BacklogView,
+}
+
+/// What one kind of background work has left.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+#[serde(default)]
+pub struct BacklogView {
     /// About how many records it has left.
-    pub backlog: u64,
+    #[serde(rename = "backlog")]
+    pub records: u64,
     /// By how many records that has changed in a second, over the last two minutes.
     pub trend_per_second: i64,
-    /// When the backlog will be gone at that trend; null unless it shrinks.
+    /// When the backlog will be gone at that trend; null unless it shrinks, and while the work is paused.
     pub eta_seconds: Option<u64>,
+    /// Of the sweep: for how long the oldest expiry has been due; otherwise 0.
+    pub lag_seconds: u64,
 }
 
 /// The autoscaler.
@@ -220,7 +232,7 @@ pub struct TransferView {
     pub bucket: String,
     /// 0 to 1.
     pub share_done: f64,
-    /// How long it will take at the pace so far, in seconds; null while nothing is done yet.
+    /// When all transfers of this node will end, as in `background`; null while that is not known.
     pub eta_seconds: Option<u64>,
     /// The nodes without which it can't end; empty if nothing is in its way.
     pub waits_for: Vec<WaitView>,

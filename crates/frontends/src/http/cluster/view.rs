@@ -21,10 +21,10 @@ impl ClusterView {
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
-        let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
+        let shares = cluster.shares();
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
-            let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
+            let moves = MovesView::new(id, shares[&id], &survey);
             NodeRow::of(id, member, moves, counts.get(&id).copied().unwrap_or(0), node, &survey)
         });
         let blocked = blocked(cluster, &survey);
@@ -149,10 +149,10 @@ impl MovesView {
     pub fn of(node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
         let share = cluster.shares().remove(&node.id()).unwrap_or_default();
-        Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
+        Self::new(node.id(), share, &survey)
     }
 
-    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &Survey) -> Self {
+    fn new(id: NodeId, share: CopyCounts, survey: &Survey) -> Self {
         let is_copying = share.to_take > 0 && !survey.away.contains(&id);
         let usage = survey.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
@@ -162,9 +162,7 @@ impl MovesView {
             to_give: share.to_give,
             to_clear: share.to_clear,
             bytes_per_second,
-            eta_seconds: partition_bytes
-                .saturating_mul(share.to_take.into())
-                .checked_div(bytes_per_second),
+            eta_seconds: usage.and_then(|usage| usage.transfers_seconds_left),
         }
     }
 }

@@ -9,7 +9,7 @@ use torc_core::base::id::NodeId;
 use torc_core::model::causality::token;
 use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcome};
 use torc_core::protocol::work::{PaceChange, Work};
-use torc_core::site::background::Background;
+use torc_core::site::background::{Background, Backlog};
 
 use crate::http::api::{BlockReason, CircuitState, NodeState, TransferKind, WaitReason};
 use crate::http::tests::schema;
@@ -64,9 +64,16 @@ fn a_pace_says_whether_a_run_is_going() {
         ..PaceChange::default()
     };
     background.change(Work::Scrub, paused);
+    let backlog = Backlog {
+        records: 7,
+        ..Backlog::default()
+    };
     for run_going in [true, false] {
-        let body = held(&PaceView::of(background.pace(Work::Scrub), run_going), "Pace");
-        let expected = json!({ "paused": true, "bytes_per_second": 1_073_741_824, "run_going": run_going });
+        let body = held(&PaceView::of(background.pace(Work::Scrub), run_going, backlog), "Pace");
+        let expected = json!({
+            "paused": true, "bytes_per_second": 1_073_741_824, "run_going": run_going,
+            "backlog": 7, "trend_per_second": 0, "eta_seconds": null, "lag_seconds": 0,
+        });
         assert_eq!(body, expected);
     }
 }

@@ -206,12 +206,11 @@ fn progress(node: &NodeRow, is_paused: bool) -> Option<String> {
         let keeps = holds.saturating_sub(to_give);
         parts.push(format!("has {keeps} of {} partitions", keeps + to_take));
     }
+    if node.moves.bytes_per_second > 0 && !is_paused {
+        parts.push(format!("{}/s", HumanBytes(node.moves.bytes_per_second)));
+    }
     if let Some(seconds) = node.moves.eta_seconds.filter(|_| !is_paused) {
-        let (rate, left) = (
-            HumanBytes(node.moves.bytes_per_second),
-            HumanDuration(Duration::from_secs(seconds)),
-        );
-        parts.push(format!("{rate}/s, about {left} left"));
+        parts.push(format!("about {} left", HumanDuration(Duration::from_secs(seconds))));
     }
     if to_give > 0 {
         let verb = if node.state == NodeState::Removed {

@@ -10,9 +10,9 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::OPERATIONS_MAX;
 use torc_core::base::time::Wall;
 use torc_core::model::storage::DiskSpace;
-use torc_core::node::Node;
+use torc_core::node::{Node, SWEEP};
 use torc_core::protocol::work::Work;
-use torc_frontends::http::api::{BlockReason, CircuitState, PartitionsView, TransferKind, WorkView};
+use torc_frontends::http::api::{BacklogView, BlockReason, CircuitState, PartitionsView, TransferKind, WorkView};
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, CacheView, ClockView, ClusterView, GroupView,
     HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
@@ -95,19 +95,25 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
 fn pace(shell: &Shell, work: Work) -> HttpReply {
     let engine = shell.engine.borrow();
     let node = engine.node();
-    HttpReply::document(&PaceView::of(node.background().pace(work), node.is_run_going(work)))
+    HttpReply::document(&PaceView::of(
+        node.background().pace(work),
+        node.is_run_going(work),
+        node.backlog(work),
+    ))
 }
 
-fn background(engine: &Engine, work: Work) -> WorkView {
-    let background = engine.node().background();
-    let backlog = background.backlog(work, engine.now().time);
-    WorkView {
+fn background(node: &Node) -> Vec<WorkView> {
+    let paced = Work::ALL.map(|work| WorkView {
         work: work.name().into(),
-        bytes_per_second: background.pace(work).rate(),
-        backlog: backlog.records,
-        trend_per_second: backlog.records_per_second,
-        eta_seconds: backlog.seconds_left,
-    }
+        bytes_per_second: Some(node.background().pace(work).rate()),
+        backlog: BacklogView::of(node.backlog(work)),
+    });
+    let sweep = WorkView {
+        work: SWEEP.into(),
+        bytes_per_second: None,
+        backlog: BacklogView::of(node.sweep_backlog()),
+    };
+    paced.into_iter().chain([sweep]).collect()
 }
 
 fn scrub(engine: &Engine) -> ScrubView {
@@ -235,7 +241,7 @@ fn status(shell: &Shell, rights: &Rights) -> StatusView {
     let health = engine.health();
     let skew_ms = node.clock_skew_ms();
     let transfers = node.rebuilding().into_iter().map(|(bucket, share_done)| TransferView {
-        eta_seconds: node.rebuild_eta_ms(bucket).map(|ms| ms.div_ceil(1_000)),
+        eta_seconds: node.backlog(Work::Transfers).seconds_left,
         kind: TransferKind::Rebuild,
         bucket: shell
             .common
@@ -272,7 +278,7 @@ fn status(shell: &Shell, rights: &Rights) -> StatusView {
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),
-        background: Work::ALL.map(|work| background(&engine, work)).into(),
+        background: background(node),
         scaling: crate::shell::admin::scaling::view(shell),
         hot_keys: hot_keys(shell, &engine, rights),
         group: GroupView::of(node),

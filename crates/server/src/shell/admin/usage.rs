@@ -63,5 +63,7 @@ fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
         free_bytes,
         copied_bytes_per_second: ((last.copied_bytes - first.copied_bytes) as f64 / seconds) as u64,
         is_ready: node.readiness().is_ok(),
+        // The core fills this in.
+        transfers_seconds_left: None,
     }
 }

@@ -2,13 +2,15 @@
 
 use torc_core::access::{Need, Rights, allows};
 use torc_core::base::limits::CONTEXT_ENTRIES_MAX;
+use torc_core::base::time::Time;
 use torc_core::model::storage::DiskSpace;
+use torc_core::node::SWEEP;
 use torc_core::protocol::work::Work;
 use torc_frontends::findings::table;
 use torc_frontends::http::{percent_encode_into, rfc3339};
 use torc_store::StoreStats;
 
-use super::{Report, now, uptime_ms};
+use super::{Report, age_ms, now, uptime_ms};
 use crate::checkup::low_space;
 use crate::shell::Shell;
 use crate::shell::engine::notices::name;
@@ -16,6 +18,9 @@ use crate::shell::engine::notices::name;
 const DAY_MS: u64 = 86_400_000;
 /// A backlog may grow for so long before that is a finding.
 const GROWTH_MS_MAX: u64 = 3_600_000;
+/// The expiry sweep has no pause and no rate.
+const SWEEP_REMEDY: &str = "Look for slow disks and stuck locks in the consistent buckets that this node leads. \
+                            Otherwise split the busiest of them, and add nodes.";
 const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
 /// A node that has just started gets so long to finish a scrub.
 const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
@@ -135,19 +140,21 @@ fn check_work(shell: &Shell, report: &mut Report) {
 
 fn check_backlogs(shell: &Shell, report: &mut Report) {
     let (engine, now) = (shell.engine.borrow(), now(shell).time);
-    for work in Work::ALL {
-        let (backlog, work) = (engine.node().background().backlog(work, now), work.name());
-        if backlog
-            .growing_since
-            .is_some_and(|since| since.ms_until(now) >= GROWTH_MS_MAX)
-        {
-            let cause = format!(
-                "the backlog of {work} has grown for an hour or more, to {} records",
-                backlog.records
-            );
-            let grows = table::BACKLOG_GROWS.found(cause).about("work", work);
-            let remedy = grows.remedy.replace("WORK", work);
-            report.add(grows.with_remedy(remedy));
-        }
+    for (work, backlog) in engine.node().backlogs() {
+        let records = backlog.records;
+        let has_grown = |since: Time| since.ms_until(now) >= GROWTH_MS_MAX;
+        let cause = if backlog.lag_ms > 0 && backlog.lag_ms + age_ms(shell) >= GROWTH_MS_MAX {
+            format!("the {work} is an hour or more behind, with about {records} records")
+        } else if backlog.growing_since.is_some_and(has_grown) {
+            format!("the backlog of {work} has grown for an hour or more, to {records} records")
+        } else {
+            continue;
+        };
+        let grows = table::BACKLOG_GROWS.found(cause).about("work", work);
+        let remedy = match work {
+            SWEEP => SWEEP_REMEDY.into(),
+            _ => grows.remedy.replace("WORK", work),
+        };
+        report.add(grows.with_remedy(remedy));
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn background(node: &Node, now: Time, exposition: &mut Exposition) {
     rebuilds(node, exposition);
     paces(node, exposition);
     feedback(node, now, exposition);
-    backlogs(node, now, exposition);
+    backlogs(node, exposition);
 }
 
 fn hints(node: &Node, exposition: &mut Exposition) {
@@ -265,14 +265,16 @@ fn feedback(node: &Node, now: Time, exposition: &mut Exposition) {
     );
 }
 
-fn backlogs(node: &Node, now: Time, exposition: &mut Exposition) {
+fn backlogs(node: &Node, exposition: &mut Exposition) {
     let works = |value: fn(Backlog) -> Option<f64>| {
-        let of = move |work: Work| {
-            let value = value(node.background().backlog(work, now))?;
-            Some((vec![("work", work.name().to_owned())], value))
-        };
-        Work::ALL.into_iter().filter_map(of).collect::<Vec<_>>()
+        let of = |(work, backlog): (&str, Backlog)| Some((vec![("work", work.to_owned())], value(backlog)?));
+        node.backlogs().into_iter().filter_map(of).collect::<Vec<_>>()
     };
+    exposition.gauge(
+        "torc_sweep_lag_seconds",
+        "How long the oldest expiry has been due in the groups that this node leads; 0 below a second",
+        node.sweep_backlog().lag_ms as f64 / 1e3,
+    );
     exposition.gauges(
         "torc_background_backlog_records",
         "About how many records this background work has left",

@@ -1,5 +1,6 @@
 //! Findings on real processes. Every kind in the table is provoked, and seen to come and go.
 
+mod backlogs;
 mod backups;
 mod clients;
 mod disk;

@@ -74,6 +74,7 @@ fn options() -> impl Strategy<Value = Options> {
         strict,
         stale: false,
         by_key: false,
+        is_bulk: false,
         timeout_ms,
     })
 }
@@ -212,12 +213,14 @@ fn incarnation() -> impl Strategy<Value = Incarnation> {
 }
 
 fn member_state() -> impl Strategy<Value = MemberState> {
-    let usage = any::<([u8; 2], [u64; 3], bool)>().prop_map(|(shares, bytes, is_ready)| Usage {
+    let usage = any::<([u8; 2], [u64; 3], Option<u64>, bool)>();
+    let usage = usage.prop_map(|(shares, bytes, transfers_seconds_left, is_ready)| Usage {
         busy_percent: shares[0] % 101,
         disk_percent: shares[1] % 101,
         data_bytes: bytes[0],
         free_bytes: bytes[1],
         copied_bytes_per_second: bytes[2],
+        transfers_seconds_left,
         is_ready,
     });
     let load = (any::<(u32, bool, bool)>(), prop::option::of(usage));

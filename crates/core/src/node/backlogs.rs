@@ -1,0 +1,43 @@
+//! The backlogs of background work, as operators see them. Every time left that a node reports comes from here.
+
+use super::Node;
+use crate::protocol::work::Work;
+use crate::site::background::Backlog;
+
+/// The name of the expiry sweep, beside those of [`Work`].
+pub const SWEEP: &str = "sweep";
+
+impl Node {
+    /// What a kind of work has left. Work that is paused has no time left.
+    #[must_use]
+    pub fn backlog(&self, work: Work) -> Backlog {
+        let background = &self.site.background;
+        let backlog = background.backlog(work, self.site.now.time);
+        let is_rebuilding = || work == Work::Transfers && !self.rebuilding().is_empty();
+        let goes_on = !background.pace(work).paused || self.is_run_going(work) || is_rebuilding();
+        Backlog {
+            seconds_left: backlog.seconds_left.filter(|_| goes_on),
+            ..backlog
+        }
+    }
+
+    /// What the expiry sweep has left in the groups that this node leads.
+    #[must_use]
+    pub fn sweep_backlog(&self) -> Backlog {
+        self.site.background.sweep.backlog(self.site.now.time)
+    }
+
+    /// All of these, by their names.
+    #[must_use]
+    pub fn backlogs(&self) -> Vec<(&'static str, Backlog)> {
+        let of_work = Work::ALL.into_iter().map(|work| (work.name(), self.backlog(work)));
+        of_work.chain([(SWEEP, self.sweep_backlog())]).collect()
+    }
+
+    /// Runs with the housekeeping.
+    pub(super) fn look_at_sweeps(&mut self) {
+        let (backlog, trend) = (self.consistent.sweep_backlog(), &mut self.site.background.sweep);
+        trend.set(backlog.records);
+        trend.set_lag_ms(backlog.lag_ms);
+    }
+}
