@@ -421,7 +421,7 @@ impl BucketGroup {
                 Some(GroupMember {
                     service: Some(service), ..
                 }),
-            ) => service.queue.close(call),
+            ) => service.cancel(call),
             (GroupMessage::Answers(answers), _) => {
                 for (call, answer) in answers {
                     self.calls.on_answer(call, answer, self.majority, site);
@@ -474,7 +474,7 @@ impl BucketGroup {
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         match (self.calls.abandon(request, site), self.service()) {
             (Some((node, call)), _) if node != site.id => say(&[node], self.id, GroupMessage::Cancel(call), site),
-            (Some((_, call)), Some(service)) => service.queue.close(call),
+            (Some((_, call)), Some(service)) => service.cancel(call),
             (Some(_) | None, _) => {}
         }
     }

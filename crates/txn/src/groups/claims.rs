@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::CallId;
+use crate::database::Database;
 use crate::groups::scope::Obstacle;
 use crate::job::Job;
 use crate::language::Languages;
@@ -23,6 +24,8 @@ use crate::tx::State;
 const CLAIM_MS: u64 = 3_000;
 /// A group takes no more claims than this. A client without one only risks its turn.
 const CLAIMS_MAX: usize = 16_384;
+/// The same for one key. Each waiter that runs goes through the claims, and the first ones hold up all later clients.
+const KEY_CLAIMS_MAX: usize = 256;
 
 /// Names a blocked client. Two clients may seem to have arrived in opposite orders in two groups, or in two of their
 /// calls. Their ranks have one order.
@@ -73,6 +76,28 @@ impl Claims {
     }
 }
 
+/// The [id](Rank::id) of a job within one group.
+fn id_of(call: CallId) -> u64 {
+    call.caller ^ call.number
+}
+
+impl Database {
+    /// A call will not run again, since its client has gone. True if it has claims, which the next sweep ends.
+    pub fn on_cancelled(&self, call: CallId) -> bool {
+        let state = &mut *self.tx.state();
+        let Some(group) = state.scope.group_mut() else {
+            return false;
+        };
+        let mut has_claims = false;
+        for claim in group.locks.claims.by_key.values_mut().flatten() {
+            if claim.rank.id == id_of(call) {
+                (claim.until_ms, has_claims) = (0, true);
+            }
+        }
+        has_claims
+    }
+}
+
 impl State {
     /// The running job's client claims a key. A claim that it has already is not extended.
     pub(super) fn claim(&mut self, rank: Rank, key: &[u8]) {
@@ -82,7 +107,7 @@ impl State {
             return;
         }
         let of_key = (claims.by_key.entry((slot_of(key), Bytes::copy_from_slice(key)))).or_default();
-        if of_key.iter().all(|claim| claim.rank != rank) {
+        if of_key.len() < KEY_CLAIMS_MAX && of_key.iter().all(|claim| claim.rank != rank) {
             of_key.push(Claim { rank, asker, until_ms });
             claims.count += 1;
         }
@@ -122,7 +147,7 @@ impl State {
         };
         let rank = Rank {
             since_wall_ms: self.moment.asker.since_wall_ms,
-            id: call.caller ^ call.number,
+            id: id_of(call),
         };
         if !matches!(ending, Ending::Blocked(_)) {
             group.locks.end_claims(|claim| claim.rank == rank, signals);
@@ -181,6 +206,15 @@ mod tests {
             state.moment.asker.since_wall_ms = since_wall_ms;
             assert_eq!(state.claim_against(slot_of(b"queue"), &name).is_some(), is_held_up);
         }
+    }
+
+    #[test]
+    fn a_claim_ends_when_its_call_is_cancelled() {
+        let (mut one, own) = (claimed(), CallId::default());
+        assert!(!one.database.on_cancelled(CallId { number: 1, ..own }));
+        assert!(one.database.on_cancelled(own));
+        one.sweep();
+        assert!(!holds_up(&one, 101, rank(6)));
     }
 
     #[test]
