@@ -22,6 +22,8 @@ const RECORD_BYTES: u64 = 100;
 const BURST: Duration = Duration::from_millis(20);
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: u32 = 10_000;
+/// A job that writes and is at least so long loads records. A mark writes too, and must not wait.
+const LOAD_BYTES_MIN: usize = 1 << 10;
 
 /// A command for the node, and where its outcome goes.
 pub type Ask = (Command, oneshot::Sender<Outcome>);
@@ -116,7 +118,8 @@ impl Worker {
     }
 
     pub(crate) async fn call(&self, bucket: BucketId, job: Job) -> Result<Replies> {
-        match self.run(&call(bucket, job)).await? {
+        let is_bulk = job.may_write() && job.as_bytes().len() >= LOAD_BYTES_MIN;
+        match self.run(&call(bucket, job, is_bulk)).await? {
             Outcome::Replies(replies, _) => Ok(replies),
             other => unreachable!("a call is answered with {other:?}"),
         }
@@ -142,12 +145,13 @@ pub(crate) fn options() -> Options {
     }
 }
 
-fn call(bucket: BucketId, job: Job) -> Command {
+/// Only loads are bulk requests. A reader of the feed must keep up with the bucket's writers, however busy they are.
+fn call(bucket: BucketId, job: Job, is_bulk: bool) -> Command {
     Command::Call(Call {
         bucket,
         job,
         wait_ms: 0,
-        options: options(),
+        options: Options { is_bulk, ..options() },
     })
 }
 

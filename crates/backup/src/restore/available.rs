@@ -21,10 +21,11 @@ use crate::worker::{Worker, options};
 /// records of each partition to share a write.
 const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
-/// The records of one command: a node's thread merges so many in about a millisecond.
-const BATCH_RECORDS: usize = 250;
-/// Keeps the replicas busy while their syncs and answers take time.
-const BATCHES_AT_ONCE: usize = 4;
+/// The records of one command, and about its bytes. It is small, because a client's request may have to wait for it.
+const BATCH_RECORDS: usize = 100;
+const BATCH_BYTES: usize = 128 << 10;
+/// Keeps an idle cluster busy. Beside clients the node runs only a few of them at a time.
+const BATCHES_AT_ONCE: usize = 16;
 
 struct Merged<'a> {
     records: Reader<'a>,
@@ -65,7 +66,8 @@ pub(super) async fn load(
         }
         round.sort_by_cached_key(|(target, _)| placement_hash(&bucket.name, &target.key));
         let records = round.len();
-        let batches = stream::iter(round.chunks(BATCH_RECORDS).map(Ok));
+        let batch_records = (BATCH_BYTES * records / bytes.max(1)).clamp(1, BATCH_RECORDS);
+        let batches = stream::iter(round.chunks(batch_records).map(Ok));
         let load = async |batch: &[(Target, Record)]| {
             worker.run(&import(batch.to_vec())).await?;
             worker.count(batch.len(), bytes * batch.len() / records).await;
@@ -110,6 +112,7 @@ fn import(records: Vec<(Target, Record)>) -> Command {
         options: Options {
             write: Some(QuorumSize::Quorum),
             strict: true,
+            is_bulk: true,
             ..options()
         },
     })

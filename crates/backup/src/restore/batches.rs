@@ -15,8 +15,8 @@ use crate::restore::feed::{LiveFeed, SavedFeed};
 use crate::restore::until::Cut;
 use crate::worker::{Worker, refused};
 
-/// Keeps the leader busy while the answers travel.
-const PAGES_AT_ONCE: usize = 4;
+/// Keeps an idle leader busy while the answers travel. Beside clients the node runs only a few of them at a time.
+const PAGES_AT_ONCE: usize = 32;
 
 /// A manifest, a bucket of it, and the last moment that is wanted.
 pub(super) type Wanted<'a> = (&'a Manifest, &'a Source, Option<u64>);

@@ -428,8 +428,11 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
 pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),
-        Origin::Forwarder(..) | Origin::Child(..) | Origin::Routine(..) | Origin::Part(..) | Origin::Nobody => {
-            site.finish(origin, outcome)
-        }
+        Origin::Bulk(_)
+        | Origin::Forwarder(..)
+        | Origin::Child(..)
+        | Origin::Routine(..)
+        | Origin::Part(..)
+        | Origin::Nobody => site.finish(origin, outcome),
     }
 }

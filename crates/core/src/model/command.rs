@@ -42,6 +42,8 @@ pub struct Options {
     /// In a split bucket, a pipeline keeps only the order of each slot, and its groups work side by side. The outcome
     /// may then be [`Outcome::Parts`](crate::model::outcome::Outcome::Parts).
     pub by_key: bool,
+    /// The request is one of many that bring data in, as a restore's are. It waits for what clients leave.
+    pub is_bulk: bool,
     /// Milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
 }

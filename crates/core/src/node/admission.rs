@@ -42,6 +42,10 @@ impl Node {
 
     /// Hands a request back if it may begin now; keeps it if it has to wait.
     pub(super) fn admit(&mut self, request: Request) -> Option<Request> {
+        if super::bulk::is_bulk(&request.command) {
+            self.queue_bulk(request);
+            return None;
+        }
         self.site.stats.requests += 1;
         // Calls have bounds of their own.
         if matches!(request.command, Command::Call(_)) || self.admission.enter() {

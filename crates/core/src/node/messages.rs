@@ -14,6 +14,7 @@ use crate::model::storage::DiskSpace;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency};
+use crate::protocol::presence::PresenceMessage;
 use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
@@ -134,6 +135,8 @@ impl Node {
             Message::Raft(..) => {}
             Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
+            Message::Presence(PresenceMessage::AskRoom) => self.on_room_asked(from),
+            Message::Presence(PresenceMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),
             Message::Presence(message) => self.on_presence(from, message),
             Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),
             Message::Gossip(message) => {

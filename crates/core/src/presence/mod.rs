@@ -163,7 +163,7 @@ impl Presence {
             (PresenceMessage::Ask(after), _) => {
                 site.send(&[from], Message::Presence(PresenceMessage::Page(self.page(after))))
             }
-            (_, None) => {}
+            (_, None) | (PresenceMessage::AskRoom | PresenceMessage::Room(_), Some(_)) => {}
             (PresenceMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
                 (peer.version, peer.status) = (Some(version), Some(status));
                 peer.led.follow(&changes);

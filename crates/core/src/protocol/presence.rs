@@ -41,6 +41,19 @@ pub enum PresenceMessage {
     /// Asks for a page of the receiver's table after this key, or from its beginning.
     Ask(Option<Bytes>),
     Page(Page),
+    /// The sender has bulk requests to pace. Needs [`UPKEEP`](crate::base::features::UPKEEP).
+    AskRoom,
+    /// The reply to `AskRoom`.
+    Room(Room),
+}
+
+/// What a node's clients leave for bulk requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Room {
+    /// Clients of its own have made a request a moment ago. Bulk requests and those of peers don't count.
+    pub has_clients: bool,
+    /// The budget of its controller.
+    pub bytes_per_second: u64,
 }
 
 /// A part of a node's table.
@@ -62,6 +75,7 @@ structs! {
     Version { run number }
     Status { address is_ready leads }
     Page { version status after entries is_last }
+    Room { has_clients bytes_per_second }
 }
 
 enums! {
@@ -70,6 +84,8 @@ enums! {
         2 Heartbeat { 0 version }
         3 Ask { 0 after }
         4 Page { 0 page }
+        5 AskRoom {}
+        6 Room { 0 room }
     }
 }
 
@@ -125,6 +141,21 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 4 * MESSAGE_BYTES;
 mod tests {
     use super::*;
     use crate::base::packed::{from_bytes, to_bytes};
+
+    #[test]
+    fn the_messages_about_room_have_these_bytes_for_ever() {
+        let room = PresenceMessage::Room(Room {
+            has_clients: true,
+            bytes_per_second: 9,
+        });
+        for (message, bytes) in [
+            (PresenceMessage::AskRoom, &b"\x01\x05"[..]),
+            (room, b"\x01\x06\x01\x09"),
+        ] {
+            assert_eq!(to_bytes(1, &message)[..], *bytes);
+            assert_eq!(from_bytes(1, bytes), Some(message));
+        }
+    }
 
     #[test]
     fn changes_have_these_bytes_for_ever_and_no_damage_panics() {

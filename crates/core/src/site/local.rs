@@ -19,6 +19,8 @@ use crate::site::event::Event;
 pub enum Origin {
     /// A client of this node.
     Client(RequestId),
+    /// A sender of [bulk requests](crate::model::command::Options::is_bulk) at this node.
+    Bulk(RequestId),
     /// Another node, which forwarded a client's command.
     Forwarder(NodeId, OpId),
     /// A batch of this node.

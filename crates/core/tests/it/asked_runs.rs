@@ -429,6 +429,7 @@ pub const ALL: Options = Options {
     strict: false,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

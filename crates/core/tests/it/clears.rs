@@ -17,6 +17,7 @@ const STRICT: Options = Options {
     strict: true,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

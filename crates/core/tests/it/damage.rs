@@ -20,6 +20,7 @@ const R_ALL: Options = Options {
     strict: false,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

@@ -19,6 +19,7 @@ const TWO: Options = Options {
     strict: false,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

@@ -5,6 +5,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Import, Options, PutContext, Target};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
+use torc_core::protocol::message::Message;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, delete, target};
 
@@ -69,4 +70,44 @@ fn one_refused_record_fails_the_import_with_an_unknown_outcome() {
     };
     assert!(matches!(failure.cause, Cause::BadRequest(_)), "{failure:?}");
     assert_eq!(failure.certainty, Certainty::Unknown);
+}
+
+fn as_bulk(records: &[(Target, Record)]) -> Command {
+    let options = Options {
+        is_bulk: true,
+        ..Options::default()
+    };
+    let records = records.to_vec();
+    Command::Import(Import { records, options })
+}
+
+/// Nodes of release 0.3.0 can't say whether they have clients, nor decode the question.
+#[test]
+fn beside_older_nodes_bulk_requests_are_always_paced_and_nobody_is_asked() {
+    let records = exported(REDIS, REDIS);
+    for (mut cluster, is_upgraded) in [(Cluster::upgraded(3, 16), true), (Cluster::new(3), false)] {
+        let node = cluster.names[0];
+        cluster.run_for_ms(3_000);
+        let requests = Vec::from_iter(records.chunks(100).map(|batch| cluster.begin(node, as_bulk(batch))));
+        let mut sent = cluster.wire.iter().map(|(.., envelope)| &envelope.message);
+        assert_eq!(sent.any(|message| matches!(message, Message::Presence(_))), is_upgraded);
+        let is_done = |cluster: &Cluster| requests.iter().all(|request| cluster.is_answered(*request));
+        cluster.stalled = cluster.names.clone();
+        cluster.deliver();
+        let commits = cluster.nodes[&node].stats().commits;
+        assert_eq!(commits > 3 * PARTITIONS, is_upgraded, "{commits} commits at once");
+        cluster.stalled.clear();
+        cluster.wake();
+        cluster.run_until(is_done);
+        assert!(cluster.disks.values().all(|disk| disk.records.len() == KEYS));
+    }
+}
+
+#[test]
+fn bulk_requests_beyond_their_bound_are_refused() {
+    let (mut cluster, records) = (Cluster::new(3), exported(REDIS, REDIS));
+    let requests = Vec::from_iter((0..257).map(|_| cluster.begin(cluster.names[0], as_bulk(&records[..1]))));
+    assert!(!cluster.is_answered(requests[255]));
+    let refused = cluster.outcome(requests[256]);
+    assert!(matches!(refused, Some(Outcome::Failed(failure)) if matches!(failure.cause, Cause::Busy { .. })));
 }

@@ -16,6 +16,7 @@ const ALL: Options = Options {
     strict: true,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

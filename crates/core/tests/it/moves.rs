@@ -19,6 +19,7 @@ const STRICT: Options = Options {
     strict: true,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 
@@ -423,9 +424,9 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     assert_eq!(cluster.get(replica, DEFAULT, "new").siblings.len(), 1);
 }
 
-/// Many new rings a second would raise the clients' tail latency.
+/// Many new rings a second would raise the clients' tail latency. But the last steps have nothing to wait for.
 #[test]
-fn beside_clients_the_steps_of_a_move_are_batched() {
+fn beside_clients_the_steps_of_a_move_are_batched_until_all_is_copied() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     for number in 0..1_000 {
         cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
@@ -435,21 +436,18 @@ fn beside_clients_the_steps_of_a_move_are_batched() {
             cluster.begin(node, get(DEFAULT, "none", STRICT));
         }
         cluster.run_in_steps(1, 2);
-        let counted = cluster.nodes[&takes].stats().entropy_records_counted as usize;
-        (
-            [held(cluster, gives), held(cluster, takes), counted],
-            cluster.ring().epoch().number,
-        )
+        cluster.ring().epoch().number
     };
     (0..600).for_each(|_| _ = pass(&mut cluster));
     cluster.decide(goal(&[takes, a, b]));
-    let mut before = pass(&mut cluster);
-    for _ in 0..2_000 {
-        let (records, ring) = pass(&mut cluster);
-        assert!(ring == before.1 || cluster.now.wall.0 % 500 < 20, "{:?}", cluster.now);
-        before = (records, ring);
+    let (began, mut before) = (cluster.now.time, pass(&mut cluster));
+    while !cluster.ring().cluster().is_at_rest() {
+        assert!(began.ms_until(cluster.now.time) < 1_000, "{:?}", stage(&cluster));
+        let ring = pass(&mut cluster);
+        assert!(ring == before || cluster.now.wall.0 % 50 < 20, "{:?}", cluster.now);
+        before = ring;
     }
-    assert!(matches!(before.0, [0, 1_000, (1_000..)]), "{before:?}");
+    assert_eq!([gives, takes].map(|node| held(&cluster, node)), [0, 1_000]);
 }
 
 /// If each node's steps were an entry of their own, every node would sync, and build a ring, several times per pacing
@@ -465,12 +463,11 @@ fn the_steps_of_all_nodes_share_one_entry_per_interval() {
         cluster.run_in_steps(1, 10);
     };
     (0..600).for_each(|_| pass(&mut cluster));
+    // One target has its copies before it throughout.
+    cluster.control(NodeId(6), Work::Transfers, PAUSE);
     assert!(cluster.plan());
     let (began, first) = (cluster.now.time, cluster.ring().epoch().number);
-    while !cluster.ring().cluster().is_at_rest() {
-        assert!(began.ms_until(cluster.now.time) < 20_000, "it does not come to rest");
-        pass(&mut cluster);
-    }
+    (0..300).for_each(|_| pass(&mut cluster));
     let (entries, beats) = (
         cluster.ring().epoch().number - first,
         began.ms_until(cluster.now.time) / 500 + 1,

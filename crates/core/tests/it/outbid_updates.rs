@@ -22,6 +22,7 @@ const ONE_AND_ALL: Options = Options {
     strict: true,
     stale: false,
     by_key: false,
+    is_bulk: false,
     timeout_ms: None,
 };
 

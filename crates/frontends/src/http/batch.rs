@@ -110,6 +110,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     let options = Options {
         read: size("r", body.r.as_ref())?,
         write: size("w", body.w.as_ref())?,
+        is_bulk: has_lowest_urgency(request),
         ..Options::default()
     };
     let mut slots = Vec::with_capacity(body.operations.count);
@@ -135,6 +136,13 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
         command: Command::Batch(Batch { commands }),
         rendering: Rendering::new(Kind::Batch(slots), None, request.is_head),
     })
+}
+
+/// True with `Priority: u=7`, which RFC 9218 reserves for background tasks.
+fn has_lowest_urgency(request: &Request<'_>) -> bool {
+    let values = request.headers.get_all("priority").iter();
+    let mut members = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    members.any(|member| member.trim_ascii() == b"u=7")
 }
 
 /// One result per slot. Values beyond `bytes_max` of reply are left out, and their results say so.

@@ -45,7 +45,11 @@ struct Item<'a> {
 
 /// Reads the body. One malformed item refuses all of it.
 pub(crate) fn plan(bucket: &str, query: &Query, request: &Request<'_>) -> Result<Planned, Problem> {
-    let (bucket, options) = (request.bucket(bucket)?, query.options()?);
+    let bucket = request.bucket(bucket)?;
+    let options = Options {
+        is_bulk: true,
+        ..query.options()?
+    };
     let Body { items } = object::parse(&request.body).map_err(|error| {
         let form = r#"{"items":[{"key":…,"sort":…,"record":…}]}"#;
         Problem::bad_request(format!("the body is no list of records: {error}; it is {form}"))

@@ -236,6 +236,7 @@ impl Query {
             strict: self.strict == Some(true),
             stale: self.stale,
             by_key: false,
+            is_bulk: false,
             timeout_ms: self.timeout_ms,
         };
         if let Some(consistency) = self.consistency {

@@ -29,9 +29,14 @@ use super::terminal::note;
 use super::{Session, bucket, percent, print_line, tables, values};
 use crate::config::home;
 
-/// The most records and bytes that one connection sends at a time.
-const LINES_MAX: usize = 250;
-const BYTES_MAX: usize = 1 << 20;
+/// A batch is full at so many records or bytes. It is small, because a client's request may have to wait for it.
+const LINES_MAX: usize = 100;
+const BYTES_MAX: usize = 128 << 10;
+/// To keep the lines of a key together, a batch grows up to these.
+const OVERFULL_LINES_MAX: usize = 500;
+const OVERFULL_BYTES_MAX: usize = 2 << 20;
+/// Enough batches to keep an idle cluster busy. Beside clients the node runs only a few of them at a time.
+const CONNECTIONS: usize = 16;
 
 /// `torc import`.
 #[derive(Debug, Args)]
@@ -128,7 +133,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     }
     let items = of_tables.iter().map(|source| Some(source.records));
     let mut import = Import {
-        pool: Pool::start(session, merge_all)?,
+        pool: Pool::with_hands(CONNECTIONS, session, merge_all)?,
         progress: Progress::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
         doubts,
         batch: Vec::new(),
@@ -248,10 +253,11 @@ impl Import {
 }
 
 /// Batches run side by side, and sorting has put the lines of a key together. The first must win, so a full batch takes
-/// the lines that follow in its last key's slot, up to twice its size.
+/// the lines that follow in its last key's slot.
 fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
-    let is_full = |times| batch.len() >= times * LINES_MAX || bytes >= times * BYTES_MAX;
-    is_full(2) || (is_full(1) && batch.last().map(slot_in) != Some(slot_in(next)))
+    let is_full = batch.len() >= LINES_MAX || bytes >= BYTES_MAX;
+    let is_overfull = batch.len() >= OVERFULL_LINES_MAX || bytes >= OVERFULL_BYTES_MAX;
+    is_overfull || (is_full && batch.last().map(slot_in) != Some(slot_in(next)))
 }
 
 fn slot_in(entry: &Entry) -> u16 {
@@ -379,8 +385,8 @@ mod tests {
             (1, BYTES_MAX, "b", true),
             (LINES_MAX, BYTES_MAX, "a", false),
             (LINES_MAX, BYTES_MAX, "%61", false),
-            (2 * LINES_MAX, 0, "a", true),
-            (1, 2 * BYTES_MAX, "a", true),
+            (OVERFULL_LINES_MAX, 0, "a", true),
+            (1, OVERFULL_BYTES_MAX, "a", true),
         ] {
             let batch = Vec::from_iter((0..lines).map(|_| line("a")));
             assert_eq!(

@@ -9,15 +9,14 @@ use super::failure::Failure;
 /// How many: enough that the node always has one to answer while others are on their way.
 const HANDS: usize = 8;
 
-/// Jobs under way at a time: each has its result or will have it.
-const JOBS_MAX: usize = 2 * HANDS;
-
 /// Its threads end with the program, or when nobody waits for their results.
 pub struct Pool<J, R> {
     jobs: Sender<J>,
     results: Receiver<Result<R, Failure>>,
     sender: SyncSender<Result<R, Failure>>,
     under_way: usize,
+    /// Jobs under way at a time: each has its result or will have it.
+    jobs_max: usize,
 }
 
 impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
@@ -26,10 +25,19 @@ impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
+        Self::with_hands(HANDS, session, work)
+    }
+
+    /// The same with so many connections.
+    pub fn with_hands<W>(hands: usize, session: &Session, work: W) -> Result<Self, Failure>
+    where
+        W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
+    {
+        let jobs_max = 2 * hands;
         let (jobs, waiting) = channel::<J>();
-        let (sender, results) = sync_channel(JOBS_MAX);
+        let (sender, results) = sync_channel(jobs_max);
         let (waiting, work) = (Arc::new(Mutex::new(waiting)), Arc::new(work));
-        for _ in 0..HANDS {
+        for _ in 0..hands {
             let mut session = session.another()?;
             let (waiting, work, sender) = (Arc::clone(&waiting), Arc::clone(&work), sender.clone());
             std::thread::spawn(move || {
@@ -50,12 +58,17 @@ impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
             results,
             sender,
             under_way: 0,
+            jobs_max,
         })
     }
 
     /// Submits a job. If too many are in flight, first waits for an earlier one's result.
     pub fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
-        let result = if self.under_way == JOBS_MAX { self.take()? } else { None };
+        let result = if self.under_way == self.jobs_max {
+            self.take()?
+        } else {
+            None
+        };
         // The threads live as long as this does, or have failed, which the next result says.
         let _ = self.jobs.send(job);
         self.under_way += 1;

@@ -36,7 +36,7 @@ fn an_import_takes_far_fewer_requests_than_it_has_lines() {
         let before = requests();
         done(&torc_with(&cluster, 0, &["import", &copy], export.as_bytes()));
         let made = requests() - before;
-        // A request that times out is followed by one for each of its 250 lines.
+        // A request that times out is followed by one for each of its 100 lines.
         assert!(made > 0.0 && made < KEYS as f64 * 0.6, "{bucket}: {made} requests");
         resp.call(&format!("TORC.USE {copy}"));
         assert_eq!(resp.call("DBSIZE"), Reply::Integer(KEYS as i64), "{bucket}");

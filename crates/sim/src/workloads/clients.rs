@@ -375,6 +375,7 @@ impl Clients {
                 strict,
                 stale: false,
                 by_key: false,
+                is_bulk: false,
                 timeout_ms: Some(timeout_ms as u32),
             };
             let target = history.keys[key].target.clone();
@@ -489,6 +490,7 @@ impl Clients {
             strict: put.strict,
             stale: false,
             by_key: false,
+            is_bulk: false,
             timeout_ms: Some(timeout_ms as u32),
         }
     }

@@ -268,6 +268,7 @@ fn command_of(id: PutId, history: &History) -> Command {
             strict: put.strict,
             stale: false,
             by_key: false,
+            is_bulk: false,
             timeout_ms: Some(TIMEOUT_MS as u32),
         },
     })

@@ -10,8 +10,10 @@ use crate::feed::entries::{Payload, put_write};
 use crate::feed::{Call, Mark, Record, Refusal};
 use crate::limits::ITEM_BYTES;
 
-/// A batch is full at so many bytes: a few milliseconds of the leader's time.
-const BATCH_BYTES: usize = 512 << 10;
+/// A batch of pages is full at so many bytes. It is small, because a client's job may have to wait for it.
+const PAGES_BYTES: usize = 32 << 10;
+/// A batch of the feed is larger, because each takes a round trip of its own.
+const FEED_BYTES: usize = 128 << 10;
 
 #[derive(Clone, Debug)]
 pub struct Loader {
@@ -86,7 +88,7 @@ impl Loader {
     }
 
     pub fn is_full(&self) -> bool {
-        self.weight >= BATCH_BYTES
+        self.weight >= if self.stage == 1 { PAGES_BYTES } else { FEED_BYTES }
     }
 
     /// The stage and the writes of the batch so far, if it has any.

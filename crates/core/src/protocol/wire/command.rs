@@ -86,6 +86,7 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
         // Only calls can be stale, and they are not forwarded as commands.
         stale: false,
         by_key: false,
+        is_bulk: false,
         read: unpack_quorum(options.read_code)?,
         write: unpack_quorum(options.write_code)?,
         strict: options.is_strict,

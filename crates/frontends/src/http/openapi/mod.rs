@@ -261,6 +261,10 @@ fn request_header(header: RequestHeader) -> (&'static str, &'static str) {
             "Last-Event-ID",
             "The id of the last event received. It replaces `from`.",
         ),
+        RequestHeader::Priority => (
+            "Priority",
+            "`u=7`: the batch is bulk work, and yields to other clients.",
+        ),
         RequestHeader::IfExists => ("If-Match", "`*`: change the bucket, and never create it."),
         RequestHeader::IfNew => ("If-None-Match", "`*`: create the bucket, and never change it."),
         RequestHeader::IfMatch => (

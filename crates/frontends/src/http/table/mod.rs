@@ -275,6 +275,8 @@ pub(crate) enum RequestHeader {
     IfNew,
     /// Where a watch goes on.
     LastEventId,
+    /// Whether a batch yields to other requests.
+    Priority,
 }
 
 /// A header that an answer may carry.

@@ -208,7 +208,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
             endpoint: Endpoint::Batch,
             summary: "Several puts, gets and deletes; each has its own result, and there is no atomicity.",
             parameters: &[],
-            headers: &[],
+            headers: &[RequestHeader::Priority],
             body: Content::Json("BatchRequest"),
             answers: &[ok(
                 "One result for each operation, in order.",

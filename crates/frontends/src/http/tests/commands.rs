@@ -68,6 +68,7 @@ fn deadlines_and_w_reach_the_core() {
             strict: true,
             stale: false,
             by_key: false,
+            is_bulk: false,
             timeout_ms: Some(7),
         };
         assert_eq!(got, expected);

@@ -1,7 +1,10 @@
 //! Tests of importing many records with one request.
 
+use http::Method;
 use serde_json::{Value, json};
+use torc_core::model::command::Command;
 
+use crate::http::route::Route;
 use crate::http::tests::server::{Server, error, json};
 
 /// The items of a bucket of five keys, as another node exports them.
@@ -64,4 +67,32 @@ fn a_malformed_item_refuses_the_whole_import() {
     let reply = server.ask("POST", "/v1/records/default", &[], &body(&too_many));
     assert_eq!(error(&reply).0, 400);
     assert_eq!(json(&server.get("/v1/keys/default"))["items"], json!([]));
+}
+
+#[test]
+fn imports_of_many_records_and_batches_of_the_lowest_urgency_are_bulk_requests() {
+    let server = Server::new();
+    let is_bulk = |method: Method, target: &str, headers: &[(&str, &str)], body: &'static str| {
+        let Route::Command(planned) = server.route(&method, target, headers, body.as_bytes()) else {
+            panic!("{target} is no command")
+        };
+        let first = match &planned.command {
+            Command::Batch(batch) => &batch.commands[0],
+            other => other,
+        };
+        first.options().is_some_and(|options| options.is_bulk)
+    };
+    for bucket in ["redis", "strong"] {
+        let records = format!("/v1/records/{bucket}");
+        assert!(!is_bulk(Method::GET, &records, &[], ""));
+        assert!(is_bulk(Method::POST, &records, &[], r#"{"items":[]}"#));
+    }
+    let batch = r#"{"operations":[{"op":"get","bucket":"redis","key":"k"}]}"#;
+    for (priority, expected) in [("u=7", true), ("i, u=7", true), ("u=1, i", false), ("u=77", false)] {
+        assert_eq!(
+            is_bulk(Method::POST, "/v1/batch", &[("priority", priority)], batch),
+            expected
+        );
+    }
+    assert!(!is_bulk(Method::POST, "/v1/batch", &[], batch));
 }

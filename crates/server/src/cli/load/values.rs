@@ -17,6 +17,8 @@ use crate::cli::put::header;
 use crate::cli::{Session, json_in, percent, record_path};
 
 const BATCH: &str = "/v1/batch";
+/// The node lets such a batch wait for what its clients leave.
+const AS_BULK: &[(&str, &str)] = &[("priority", "u=7")];
 
 #[derive(Deserialize)]
 struct Results {
@@ -106,7 +108,7 @@ fn send<'a>(
     session: &mut Session,
 ) -> Result<(Vec<Outcome>, impl FnOnce(usize) -> Failure + use<'a>), Failure> {
     let _ = write!(body, "],\"w\":{}}}", json!(w));
-    let answer = session.call(intent, Method::POST, BATCH, &[], body.into(), &[200])?;
+    let answer = session.call(intent, Method::POST, BATCH, AS_BULK, body.into(), &[200])?;
     let results = serde_json::from_slice(&answer.body)
         .ok()
         .map(|Results { results }| results);

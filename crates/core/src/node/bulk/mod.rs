@@ -1,0 +1,182 @@
+//! Admission of bulk requests: the writes of imports, restores and loads. While no node has clients they begin at once.
+//! Beside clients they go at the lowest budget of the nodes' controllers, and only a few at a time, since a client's
+//! request queues behind them at every thread, link and disk that it passes. Their senders keep each request small, and
+//! many under way.
+//!
+//! ```text
+//! request ──▶ waiting ──no clients; or in pace and within the window; or below the floor; or overdue──▶ running
+//! ```
+
+mod rooms;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use self::rooms::Rooms;
+use super::Node;
+use crate::base::id::{NodeId, RequestId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::command::{Command, Request};
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::protocol::message::Message;
+use crate::protocol::presence::{PresenceMessage, Room};
+use crate::site::Site;
+use crate::site::background::microseconds_at;
+use crate::site::local::{Origin, RunsAt};
+
+/// The least rate, in bytes a second. It also holds where round trips are too long for the window.
+const FLOOR: u64 = 2 << 20;
+/// Beside clients, a request begins only while those that run cost less than this: a millisecond or two of each node.
+const WINDOW_BYTES: u64 = 32 << 10;
+/// What a command costs beside its bytes, as a record does in its weight: small ones take time by their number.
+const COMMAND_BYTES: usize = 128;
+/// Requests that are late may make up for this much, in microseconds: timers fire about a millisecond late.
+const SLACK_US: u64 = 2_000;
+/// Most requests that wait or run, unless admission control allows fewer. Further ones are refused.
+const REQUESTS_MAX: usize = 256;
+
+#[derive(Debug)]
+struct Waiting {
+    request: Request,
+    deadline: Time,
+    /// It begins once half of its time is over, whatever the pace, and has the other half to run.
+    overdue_at: Time,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Bulk {
+    waiting: VecDeque<Waiting>,
+    /// The cost of each request that runs.
+    running: BTreeMap<RequestId, u64>,
+    rooms: Rooms,
+    /// When the last request is paid for at the controllers' rate, and when at the floor.
+    paced_until: Time,
+    floor_until: Time,
+    /// No waiting request can begin before this.
+    due: Time,
+}
+
+/// A call that may wait for an element would hold its place in the window for as long.
+pub(super) fn is_bulk(command: &Command) -> bool {
+    match command {
+        Command::Batch(batch) => batch.commands.first().is_some_and(is_bulk),
+        Command::Call(call) if call.wait_ms > 0 => false,
+        other => other.options().is_some_and(|options| options.is_bulk),
+    }
+}
+
+impl Node {
+    pub(super) fn queue_bulk(&mut self, request: Request) {
+        self.site.stats.requests += u64::from(active(Mutant::BulkIsItsOwnClient));
+        let limits = self.admission.view(self.site.now.time).limits;
+        if self.bulk.waiting.len() + self.bulk.running.len() >= REQUESTS_MAX.min(limits.running_max) {
+            self.site.stats.busy += 1;
+            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
+            return self.reply(request.id, Outcome::Failed(failure));
+        }
+        let (now, deadline) = (self.site.now.time, self.deadline_of(&request.command));
+        let overdue_at = if active(Mutant::BulkWaitsUntilItFails) {
+            Time::NEVER
+        } else {
+            now.plus_ms(now.ms_until(deadline) / 2)
+        };
+        self.bulk.waiting.push_back(Waiting {
+            request,
+            deadline,
+            overdue_at,
+        });
+        self.bulk.due = now;
+    }
+
+    /// Starts the requests whose turn it is.
+    pub(super) fn let_bulk_in(&mut self) {
+        self.bulk.rooms.note_clients(&self.site);
+        while self.bulk.due() <= self.site.now.time
+            && let Some(Waiting { request, deadline, .. }) = self.bulk.next(&mut self.site)
+        {
+            self.begin(Origin::Bulk(request.id), request.command, deadline, RunsAt::Anywhere);
+            self.settle(None);
+        }
+    }
+
+    pub(super) fn on_bulk_ended(&mut self, id: RequestId, outcome: Outcome) {
+        self.bulk.running.remove(&id);
+        self.bulk.due = self.site.now.time;
+        self.reply(id, outcome);
+    }
+
+    pub(super) fn on_room_asked(&mut self, from: NodeId) {
+        self.bulk.rooms.note_clients(&self.site);
+        let room = self.bulk.rooms.own(&self.site);
+        self.site.send(&[from], Message::Presence(PresenceMessage::Room(room)));
+    }
+}
+
+impl Bulk {
+    pub(super) fn due(&self) -> Time {
+        if self.waiting.is_empty() { Time::NEVER } else { self.due }
+    }
+
+    /// The requests that have not begun.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn on_room(&mut self, from: NodeId, room: Room, now: Time) {
+        self.rooms.on_answer(from, room, now);
+        self.due = now;
+    }
+
+    /// The first request, if it may begin now. An overdue one takes those before it along.
+    fn next(&mut self, site: &mut Site) -> Option<Waiting> {
+        let now = site.now.time;
+        self.rooms.ask(site);
+        let room = self.rooms.least(site);
+        let overdue_at = self.waiting.iter().map(|waiting| waiting.overdue_at).min()?;
+        let turn_at = self.turn_beside_clients().min(overdue_at);
+        if room.has_clients && now < turn_at {
+            self.due = turn_at.min(self.rooms.ask_at);
+            return None;
+        }
+        let first = self.waiting.pop_front()?;
+        let cost = cost_of(&first.request.command) as u64;
+        self.running.insert(first.request.id, cost);
+        if room.has_clients {
+            self.pay(cost, room.bytes_per_second, now);
+        }
+        Some(first)
+    }
+
+    fn turn_beside_clients(&self) -> Time {
+        let in_flight: u64 = self.running.values().sum();
+        if in_flight < WINDOW_BYTES || active(Mutant::BulkFloods) {
+            self.paced_until
+        } else if active(Mutant::BulkHasNoFloor) {
+            Time::NEVER
+        } else {
+            self.floor_until
+        }
+    }
+
+    /// A request that begins before its turn leaves no debt, so a turn is never further off than one request's cost.
+    fn pay(&mut self, cost: u64, bytes_per_second: u64, now: Time) {
+        self.floor_until = Time(now.0 + microseconds_at(FLOOR, cost));
+        if !active(Mutant::BulkUnpaced) {
+            let from = self.paced_until.0.clamp(now.0.saturating_sub(SLACK_US), now.0);
+            self.paced_until = Time(from + microseconds_at(bytes_per_second.max(FLOOR), cost));
+        }
+    }
+}
+
+fn cost_of(command: &Command) -> usize {
+    match command {
+        Command::Import(import) => {
+            let records = import.records.iter();
+            let costs = records.map(|(at, record)| at.key.len() + at.sort.len() + record.weight());
+            costs.sum()
+        }
+        Command::Batch(batch) => batch.commands.iter().map(cost_of).sum(),
+        Command::Call(call) => COMMAND_BYTES + call.job.as_bytes().len(),
+        other => COMMAND_BYTES + other.payload_bytes(),
+    }
+}

@@ -1,0 +1,75 @@
+//! What the cluster's clients leave for bulk requests. These load nodes whose clients their coordinator never meets,
+//! such as a group's leader, and a replica can't tell them from those of clients. So the coordinator asks its peers.
+
+use std::collections::BTreeMap;
+
+use crate::base::features;
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::protocol::message::Message;
+use crate::protocol::presence::{PresenceMessage, Room};
+use crate::site::Site;
+
+/// The peers are asked this often while bulk requests come, in milliseconds.
+const ASK_MS: u64 = 200;
+/// A client's request and a peer's answer count for so long, in milliseconds.
+const FRESH_MS: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Rooms {
+    /// The requests of this node's clients when it last looked.
+    requests_seen: u64,
+    has_clients_until: Time,
+    /// Each peer's last answer, and until when it counts.
+    of_peers: BTreeMap<NodeId, (Room, Time)>,
+    /// When the peers are to be asked again.
+    pub(super) ask_at: Time,
+}
+
+impl Rooms {
+    pub(super) fn note_clients(&mut self, site: &Site) {
+        if std::mem::replace(&mut self.requests_seen, site.stats.requests) < site.stats.requests {
+            self.has_clients_until = site.now.time.plus_ms(FRESH_MS);
+        }
+    }
+
+    pub(super) fn own(&self, site: &Site) -> Room {
+        Room {
+            has_clients: site.now.time < self.has_clients_until,
+            bytes_per_second: site.background.controller.budget(),
+        }
+    }
+
+    /// Asks the peers, if it is time.
+    pub(super) fn ask(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        if now < self.ask_at {
+            return;
+        }
+        self.ask_at = now.plus_ms(ASK_MS);
+        self.of_peers.retain(|_, (_, until)| now < *until);
+        let peers = Vec::from_iter(site.peers.up());
+        if !peers.is_empty() && site.routing.ring().cluster().has_feature(features::UPKEEP) {
+            site.send(&peers, Message::Presence(PresenceMessage::AskRoom));
+        }
+    }
+
+    pub(super) fn on_answer(&mut self, from: NodeId, room: Room, now: Time) {
+        self.of_peers.insert(from, (room, now.plus_ms(FRESH_MS)));
+    }
+
+    /// The lowest budget, and whether any node has clients. A peer that has not answered may have some.
+    pub(super) fn least(&self, site: &Site) -> Room {
+        let mut least = self.own(site);
+        for peer in site.peers.up().filter(|_| !active(Mutant::BulkIgnoresPeers)) {
+            let Some((room, _)) = self.of_peers.get(&peer) else {
+                least.has_clients = true;
+                continue;
+            };
+            least.has_clients |= room.has_clients;
+            least.bytes_per_second = least.bytes_per_second.min(room.bytes_per_second);
+        }
+        least
+    }
+}

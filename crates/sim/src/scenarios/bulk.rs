@@ -1,0 +1,153 @@
+//! Bulk scenarios: an import keeps many requests under way. It is to take what the cluster's clients leave, all there
+//! is when it has none, and its floor in any case.
+
+use torc_core::base::id::RequestId;
+use torc_core::model::causality::Record;
+use torc_core::model::command::{Command, Import, Options, Target};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize::{All, Quorum};
+
+use crate::scenarios::set::{A, B, Set};
+use crate::world::bandwidth::Bandwidth;
+use crate::world::disk::SyncMode;
+
+/// A node that is no replica.
+const OUTSIDER: usize = 0;
+const VALUE_BYTES: usize = 4_000;
+const RECORDS: usize = 5;
+const UNDER_WAY: usize = 16;
+/// What the floor of 2 MiB a second comes to.
+const FLOOR_REQUESTS: usize = 100;
+/// The client pauses so long between two puts, in milliseconds.
+const THINK_MS: u64 = 10;
+
+/// An import, and a client that writes one key after the other.
+struct Stage {
+    set: Set,
+    importer: usize,
+    record: Record,
+    timeout_ms: Option<u32>,
+    begun: usize,
+    under_way: Vec<RequestId>,
+    /// The driver reports that inputs wait long for the thread of `B`.
+    is_jammed: bool,
+}
+
+/// What happened within a second.
+#[derive(Debug, Default)]
+struct Second {
+    imports: usize,
+    /// In ascending order.
+    puts_ms: Vec<u64>,
+}
+
+/// A replica's thread is busy. The importing node sees neither that nor the client.
+pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
+    let mut stage = Stage::new(seed, OUTSIDER);
+    stage.is_jammed = true;
+    stage.pass_seconds(2, Some(A));
+    let beside = stage.pass_seconds(1, Some(A)).imports;
+    assert!(
+        (FLOOR_REQUESTS / 2..FLOOR_REQUESTS * 3 / 2).contains(&beside),
+        "{beside} requests a second beside a client that waits"
+    );
+    // The last of those under way would wait for longer.
+    stage.timeout_ms = Some(100);
+    stage.pass_seconds(1, Some(A));
+    stage.timeout_ms = None;
+    let alone = stage.pass_seconds(2, None).imports;
+    assert!(alone > 3 * FLOOR_REQUESTS, "{alone} requests a second without clients");
+}
+
+/// The links carry 10 MB a second, so the client's put waits 2 ms for each request before it.
+pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
+    let mut stage = Stage::new(seed, A);
+    stage.set.world.network.bandwidth = Some(Bandwidth::new(10_000));
+    let Second { imports, puts_ms } = stage.pass_seconds(1, Some(A));
+    let median_ms = puts_ms[puts_ms.len() / 2];
+    assert!(median_ms <= 10, "the median put took {median_ms} ms");
+    assert!(imports > 3 * FLOOR_REQUESTS / 2, "{imports} requests a second");
+}
+
+/// A window's worth for each round trip would be far less than the floor.
+pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
+    let mut stage = Stage::new(seed, OUTSIDER);
+    stage.set.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
+    let imports = stage.pass_seconds(2, Some(A)).imports;
+    assert!(imports > FLOOR_REQUESTS / 2, "{imports} requests a second");
+}
+
+impl Stage {
+    fn new(seed: u64, importer: usize) -> Self {
+        let set = Set::upgraded(seed, &[A, B]);
+        let value = "v".repeat(VALUE_BYTES).leak();
+        let Command::Import(mut import) = set.to_import(value, All) else {
+            unreachable!("an import was asked for")
+        };
+        Self {
+            set,
+            importer,
+            record: import.records.remove(0).1,
+            timeout_ms: None,
+            begun: 0,
+            under_way: Vec::new(),
+            is_jammed: false,
+        }
+    }
+
+    /// The client, if there is one, speaks to this host. Returns the last second. No request may fail.
+    fn pass_seconds(&mut self, seconds: u64, client: Option<usize>) -> Second {
+        let (mut second, mut put, mut put_at_ms) = (Second::default(), None, 0);
+        for ms in 0..seconds * 1_000 {
+            if ms % 1_000 == 0 {
+                second = Second::default();
+            }
+            if let Some(host) = client.filter(|_| put.is_none() && ms >= put_at_ms) {
+                let command = self.set.to_put(self.set.world.now_us as usize, 1, Quorum);
+                (put, put_at_ms) = (self.set.world.request(host, command), ms);
+            }
+            while self.under_way.len() < UNDER_WAY {
+                self.begin_import();
+            }
+            if let Some(node) = self.set.world.hosts[B].node.as_mut().filter(|_| self.is_jammed) {
+                node.note_delay(20_000);
+            }
+            self.set.pass_ms(1);
+            let mut is_written = |request: &mut RequestId| match self.set.outcomes.remove(request) {
+                None => false,
+                Some(Outcome::Written(_)) => true,
+                Some(other) => panic!("a request gave {other:?}"),
+            };
+            second.imports += self.under_way.extract_if(.., &mut is_written).count();
+            if put.take_if(&mut is_written).is_some() {
+                second.puts_ms.push(ms + 1 - put_at_ms);
+                put_at_ms = ms + THINK_MS;
+            }
+        }
+        second.puts_ms.sort_unstable();
+        second
+    }
+
+    fn begin_import(&mut self) {
+        self.begun += 1;
+        let record = |number| {
+            let target = Target {
+                bucket: self.set.bucket,
+                key: format!("{}.{number}", self.begun).into(),
+                sort: Default::default(),
+            };
+            (target, self.record.clone())
+        };
+        let import = Import {
+            records: (0..RECORDS).map(record).collect(),
+            options: Options {
+                write: Some(All),
+                is_bulk: true,
+                timeout_ms: self.timeout_ms,
+                ..Options::default()
+            },
+        };
+        let request = self.set.world.request(self.importer, Command::Import(import));
+        self.under_way.push(request.expect("the host runs"));
+    }
+}
