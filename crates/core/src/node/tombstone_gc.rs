@@ -38,6 +38,7 @@ impl Copies for Held<'_> {
     }
 
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        site.note_collected(&records);
         self.local_replica.gc(records, site);
     }
 }
@@ -66,7 +67,11 @@ impl Node {
             hints: &self.hints,
         };
         let reply = self.tombstone_gc.on_stored(token, reply, &mut held, &mut self.site)?;
-        self.cleanup.on_stored(token, reply, &mut held, &mut self.site)
+        let unclaimed = self.cleanup.on_stored(token, reply, &mut held, &mut self.site);
+        if unclaimed.is_none() {
+            self.on_cleaned();
+        }
+        unclaimed
     }
 
     /// This node's disk is not the one it had, and may hold records that all others have collected since. The node must

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, NodeId, PartitionId, Place};
 use crate::base::limits::HINTS_BYTES_MAX;
+use crate::base::time::Time;
 use crate::model::key::RecordKey;
 
 /// What follows each name: `| name | its length u16 LE | log2 of the record's weight, rounded up u8 |`.
@@ -15,6 +16,10 @@ const TRAILER_BYTES: usize = 3;
 const HINTS_PARTS: usize = 2;
 /// A list grows by this part of its length, so that little of the bound goes to unused capacity.
 const GROWTH_PARTS: usize = 8;
+/// A replica has probably missed what it is sent after so many milliseconds of silence, and so many writes since. An
+/// idle one is silent too, but answers the first of those writes.
+const SILENT_MS: u64 = 200;
+const SILENT_WRITES: usize = 256;
 
 #[derive(Debug)]
 pub struct MissedWrites {
@@ -24,6 +29,8 @@ pub struct MissedWrites {
     bytes: usize,
     /// The names of each replica's lists together.
     names: BTreeMap<NodeId, usize>,
+    /// When each silent replica was last heard, and how many writes it has been sent in that silence.
+    unanswered: BTreeMap<NodeId, (Time, usize)>,
 }
 
 /// A stack of packed names. A name that was written twice is there twice.
@@ -40,6 +47,7 @@ impl Default for MissedWrites {
             lists: BTreeMap::new(),
             bytes: 0,
             names: BTreeMap::new(),
+            unanswered: BTreeMap::new(),
         }
     }
 }
@@ -66,6 +74,18 @@ impl MissedWrites {
         list.names += 1;
         *self.names.entry(replica).or_default() += 1;
         self.bytes += list.packed.capacity() - before;
+    }
+
+    /// Counts a write that is sent to a replica, and says whether it is probably lost. Gossip takes seconds to suspect
+    /// a replica, and a write that has its quorum does not wait to find out.
+    pub(crate) fn is_sent_in_vain(&mut self, replica: NodeId, heard_at: Time, now: Time) -> bool {
+        if heard_at.ms_until(now) < SILENT_MS {
+            return false;
+        }
+        let (since, writes) = self.unanswered.entry(replica).or_default();
+        let is_same_silence = std::mem::replace(since, heard_at) == heard_at;
+        *writes = if is_same_silence { *writes + 1 } else { 1 };
+        *writes > SILENT_WRITES
     }
 
     /// Removes the last names of a list, until their records weigh `bytes_max`. Returns them in order, each once.
@@ -103,6 +123,12 @@ impl MissedWrites {
     #[must_use]
     pub(crate) fn names_for(&self, replica: NodeId) -> usize {
         self.names.get(&replica).copied().unwrap_or(0)
+    }
+
+    /// The replicas for which there are at least so many names.
+    pub(crate) fn replicas_with(&self, names_min: usize) -> impl Iterator<Item = NodeId> {
+        let counts = self.names.iter();
+        counts.filter_map(move |(replica, names)| (*names >= names_min).then_some(*replica))
     }
 
     /// Drops a list.

@@ -3,10 +3,13 @@
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::NodeId;
-use torc_core::model::command::{Command, Options};
+use torc_core::model::command::{Command, Options, PutContext};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
 use torc_core::protocol::work::Work;
 
-use crate::cluster::{Cluster, DEFAULT, PAUSE, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, delete, put};
 
 const KEYS: usize = 6_000;
 
@@ -121,4 +124,90 @@ fn missed_writes_that_got_lost_on_their_way_are_sent_again_without_a_listing() {
     let sent = cluster.nodes[&replicas[0]].stats().entropy_keys_repaired;
     assert!(sent > 500, "none was lost");
     assert_eq!(cluster.named, 0);
+}
+
+/// The link loses every write. An exchange begins with the replay, and must still get to the trees.
+#[test]
+fn a_batch_of_missed_writes_that_never_arrives_holds_up_no_other_repair() {
+    let mut cluster = Cluster::with_partitions(2, 1);
+    let [asker, other] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
+    cluster.run_for_ms(6_000);
+    cluster.control(other, Work::AntiEntropy, PAUSE);
+    cluster.cut(other);
+    let alone = Options {
+        write: Some(QuorumSize::One),
+        ..Options::default()
+    };
+    for (node, key) in [(asker, "replayed"), (other, "listed")] {
+        cluster.ask(node, put(DEFAULT, key, "v", None, alone));
+    }
+    cluster.is_slow = true;
+    cluster.repair();
+    let (give_up_at, mut lost) = (cluster.now.time.plus_ms(30_000), 0);
+    while cluster.disks[&asker].records.len() < 2 {
+        assert!(cluster.now.time < give_up_at, "{lost} batches, and no listing");
+        cluster.stand_still_for_ms(20);
+        for node in [asker, other] {
+            cluster.step(node, Input::Tick);
+        }
+        let sent = cluster.wire.len();
+        (cluster.wire).retain(|(.., envelope)| !matches!(envelope.message, Message::Write(_)));
+        lost += sent - cluster.wire.len();
+        cluster.deliver();
+    }
+    assert!(lost > 0 && cluster.disks[&other].records.len() == 1);
+    cluster.run_until(|cluster| cluster.disks[&other].records.len() == 2);
+}
+
+#[test]
+fn a_replica_that_is_far_behind_gets_its_first_records_after_a_few_round_trips() {
+    let (mut cluster, replicas, _) = with_one_away(3);
+    cluster.run_for_ms(6_000);
+    for number in 0..3_000 {
+        cluster.put(replicas[0], DEFAULT, &format!("k{number}"), "v", None);
+    }
+    cluster.run_for_ms(100);
+    cluster.is_slow = true;
+    cluster.repair();
+    cluster.run_for_ms(400);
+    assert!(!cluster.disks[&replicas[2]].records.is_empty());
+}
+
+/// Its connections stay up, and it is back before gossip suspects it.
+#[test]
+fn most_of_what_a_silent_replica_has_missed_is_sent_without_a_listing() {
+    let mut cluster = Cluster::with_partitions(3, 1);
+    let [writer, other, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.run_for_ms(6_000);
+    for node in [other, behind] {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    cluster.down.push(behind);
+    cluster.run_for_ms(300);
+    for number in 0..3_000 {
+        cluster.put(writer, DEFAULT, &format!("k{number}"), "v", None);
+    }
+    cluster.down.clear();
+    cluster.is_slow = true;
+    cluster.run_until(|cluster| cluster.disks[&behind].records.len() >= 2_700);
+    assert_eq!(cluster.named, 0);
+    cluster.run_until(|cluster| cluster.disks[&behind].records.len() == 3_000);
+}
+
+/// One disk takes long over the removal. Were it for ever, the tombstone would have to come back for another round.
+#[test]
+fn a_tombstone_that_is_being_collected_comes_back_only_if_a_replica_keeps_it_for_long() {
+    let mut cluster = Cluster::upgraded(2, 1);
+    let [quick, slow] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
+    cluster.nodes.values_mut().for_each(|node| node.set_gc_grace_ms(8_000));
+    cluster.run_for_ms(61_000);
+    cluster.ask(quick, delete(REDIS, "k", PutContext::Blind));
+    cluster.stalled.push(slow);
+    let held = |cluster: &Cluster| [quick, slow].map(|node| cluster.disks[&node].records.len());
+    assert_eq!(held(&cluster), [1, 1]);
+    cluster.run_until(|cluster| held(cluster) == [0, 1]);
+    cluster.run_for_ms(12_000);
+    assert_eq!(held(&cluster), [0, 1]);
+    assert!(cluster.listings > 0, "the replicas were not compared");
+    cluster.run_until(|cluster| held(cluster) == [1, 1]);
 }

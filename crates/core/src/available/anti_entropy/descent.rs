@@ -54,8 +54,8 @@ pub(super) struct Descent {
     group: TreeSet,
     asked: Option<Asked>,
     roots_left: Vec<PartitionId>,
-    /// The roots have been compared once.
-    is_second_look: bool,
+    /// Roots that differ are not compared again.
+    pub(super) is_last_look: bool,
     partitions_left: VecDeque<PartitionId>,
     blocks_left: VecDeque<(PartitionId, Vec<u16>)>,
     /// Runs that were listed without finding a record that differs.
@@ -63,7 +63,7 @@ pub(super) struct Descent {
     pub(super) runs: VecDeque<Run>,
     /// Partitions whose roots were found equal.
     pub(super) equal: Vec<PartitionId>,
-    /// Partitions whose roots differed twice.
+    /// Partitions whose roots differed at the last look.
     pub(super) differing: Vec<PartitionId>,
     /// Partitions of which the peer has no tree yet.
     pub(super) uncounted: Vec<PartitionId>,
@@ -75,7 +75,7 @@ impl Descent {
             group,
             asked: None,
             roots_left: partitions,
-            is_second_look: false,
+            is_last_look: false,
             partitions_left: VecDeque::new(),
             blocks_left: VecDeque::new(),
             suspects: Vec::new(),
@@ -210,8 +210,8 @@ impl Descent {
             }
         }
         let differing = Vec::from_iter(differing.into_iter().map(PartitionId));
-        if !self.is_second_look && !differing.is_empty() {
-            self.is_second_look = true;
+        if !self.is_last_look && !differing.is_empty() {
+            self.is_last_look = true;
             self.roots_left = differing;
             flow.rests_until = flow.rests_until.max(site.now.time.plus_ms(PAUSE_MS));
             return false;

@@ -29,6 +29,8 @@ use crate::site::merkle::trees::TreeId;
 const ROUND_MS: u64 = 5_000;
 /// The delay before an exchange with a peer that has come up, in milliseconds: its hints are delivered first.
 const UP_MS: u64 = 1_000;
+/// A peer that has missed so many writes is far behind. Its exchange waits neither for hints nor for writes in flight.
+const FAR_BEHIND_NAMES: usize = 2_048;
 /// Partitions whose roots go into one message.
 const ROOTS_MAX: usize = 512;
 /// Records of a page that is read to build a tree: the node's thread hashes so many in well under a millisecond.
@@ -70,6 +72,8 @@ pub(crate) struct AntiEntropy {
     runs: Runs,
     /// Rounds since a peer came up: says whose turn it is to compare what.
     rounds: u16,
+    /// The peers that are far behind, and can't be asked.
+    away: Vec<NodeId>,
     left: VecDeque<(NodeId, TreeSet, Vec<PartitionId>)>,
     exchange: Option<Exchange>,
     answers: Answers,
@@ -96,6 +100,7 @@ impl AntiEntropy {
             round_at: now.plus_ms(ROUND_MS),
             runs: Runs::default(),
             rounds: 0,
+            away: Vec::new(),
             left: VecDeque::new(),
             exchange: None,
             answers: Answers::default(),
@@ -160,6 +165,7 @@ impl AntiEntropy {
                 .iter_mut()
                 .for_each(|exchange| exchange.flow.end_pause(now));
         }
+        self.look_for_returns(site);
         if self.due(site) > now {
             return;
         }
@@ -176,6 +182,17 @@ impl AntiEntropy {
         self.compare(may_begin, site);
         let records_left = self.records_left(site);
         site.background.set_backlog(Work::AntiEntropy, records_left as u64);
+    }
+
+    /// A new round begins as soon as a peer that is far behind can be asked again.
+    fn look_for_returns(&mut self, site: &mut Site) {
+        if self.away.iter().any(|peer| site.peers.is_up(*peer)) {
+            self.end_early(site);
+            self.round_at = site.now.time;
+        }
+        self.away.clear();
+        let far_behind = site.missed.replicas_with(FAR_BEHIND_NAMES);
+        self.away.extend(far_behind.filter(|peer| !site.peers.is_up(*peer)));
     }
 
     /// An estimate of the records that are yet to be replayed, repaired or counted.
@@ -234,7 +251,9 @@ impl AntiEntropy {
                         return;
                     };
                     self.op = self.op.wrapping_add(1 << 32);
-                    self.exchange = Some(Exchange::new(peer, group, partitions, OpId(self.op), now));
+                    let mut exchange = Exchange::new(peer, group, partitions, OpId(self.op), now);
+                    exchange.descent.is_last_look = site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
+                    self.exchange = Some(exchange);
                 }
             }
         }

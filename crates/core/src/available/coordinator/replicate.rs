@@ -144,6 +144,11 @@ impl Replication {
             other_ring: OtherRing::default(),
             busy: BusyReplicas::default(),
         };
+        for node in to {
+            if (site.missed).is_sent_in_vain(node, site.peers.heard_at(node), site.now.time) {
+                replication.note_missed(node, site);
+            }
+        }
         away.iter().for_each(|replica| replication.tally.fail(replica.node));
         replication.replace(&away, site);
         replication

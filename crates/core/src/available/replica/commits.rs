@@ -7,9 +7,9 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::Durability;
 use crate::model::storage::{StoreOp, StoreReply, Write};
 use crate::protocol::message::WriteResult;
-use crate::site::Site;
 use crate::site::backlog::{JOB_BYTES, bytes_of};
 use crate::site::event::Event;
+use crate::site::{Site, is_of_a_write};
 
 impl LocalReplica {
     /// Asks the store to commit what a job wrote; the job is answered when that is done.
@@ -22,7 +22,10 @@ impl LocalReplica {
         site: &mut Site,
     ) {
         job.charge = None;
-        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, site);
+        // Copied records would push those that clients use out of the cache.
+        let is_copy = job.purpose == Purpose::Merge && job.asker.is_some_and(|asker| !is_of_a_write(asker.attempt));
+        let is_cold = job.purpose == Purpose::Rebuild || (is_copy && writes.len() > 1);
+        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, is_cold, site);
         if active(Mutant::AcknowledgeBeforeDurable) {
             answer_write(job.asker.take(), job.result.clone(), site);
         }
@@ -35,6 +38,7 @@ impl LocalReplica {
         purpose: Purpose,
         writes: Vec<Write>,
         durability: Durability,
+        is_cold: bool,
         site: &mut Site,
     ) {
         let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
@@ -48,8 +52,7 @@ impl LocalReplica {
         let token = site.ask_store(StoreOp::Commit {
             writes,
             durability,
-            // Copied records would push those that clients use out of the cache.
-            is_cold: purpose == Purpose::Rebuild,
+            is_cold,
         });
         self.awaited
             .insert(token, Awaited::Commit(self.last_commit, committer, charge));

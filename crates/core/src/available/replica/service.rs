@@ -95,10 +95,14 @@ impl LocalReplica {
     pub(crate) fn merge(
         &mut self,
         asker: Option<Asker>,
-        records: Vec<(RecordKey, Arc<Record>)>,
+        mut records: Vec<(RecordKey, Arc<Record>)>,
         space: Space,
         site: &mut Site,
     ) {
+        // Anti-entropy's writes have the number 0, as those of hints do. No quorum counts them.
+        if asker.is_some_and(|asker| asker.attempt == 0) {
+            site.collected.drop_from(&mut records);
+        }
         let is_put = asker.is_some_and(|asker| is_of_a_write(asker.attempt));
         let change = if is_put { Change::TakePut } else { Change::Merge };
         let changes = records.into_iter().map(|(key, record)| (key, change(record))).collect();

@@ -201,7 +201,7 @@ impl LocalReplica {
             class: bucket.storage,
         };
         let committer = Committer::Put(op, key.clone());
-        self.ask_commit(committer, Purpose::Stamp, vec![write], bucket.durability, site);
+        self.ask_commit(committer, Purpose::Stamp, vec![write], bucket.durability, false, site);
         Some(timestamp)
     }
 

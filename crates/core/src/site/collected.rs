@@ -1,0 +1,66 @@
+//! The records that tombstone GC has just removed here. Replicas remove them one after the other, so a repair may find
+//! one missing and bring it back. Its old clock would then make the whole partition wait again
+//! ([`recent_writes`](super::recent_writes)). Ignoring that repair is safe: all replicas have agreed to forget exactly
+//! this record. It is remembered only briefly, because a replica that has missed the agreement keeps it, and all must
+//! hold it again for the next one.
+
+use std::sync::Arc;
+
+use crate::base::features;
+use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::causality::Record;
+use crate::model::causality::codec::record_hash;
+use crate::model::key::RecordKey;
+use crate::site::Site;
+
+/// A record is remembered for one or two such spans, in milliseconds. The other replicas have removed it within
+/// seconds, and a page of anti-entropy is void after five.
+const SPAN_MS: u64 = 15_000;
+/// A span ends early with so many records, which take 2.4 MB.
+const SPAN_RECORDS_MAX: usize = 200_000;
+
+/// Halves of the records' hashes.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    current: FastMap<u64, ()>,
+    previous: FastMap<u64, ()>,
+    span_ends_at: Time,
+}
+
+impl Collected {
+    /// Forgets the span before this one, if this one is over.
+    pub(super) fn go_on(&mut self, now: Time) {
+        if now >= self.span_ends_at || self.current.len() >= SPAN_RECORDS_MAX {
+            self.previous = std::mem::take(&mut self.current);
+            self.span_ends_at = now.plus_ms(SPAN_MS);
+        }
+    }
+
+    /// Leaves out of a repair what would undo a removal.
+    pub(crate) fn drop_from(&self, records: &mut Vec<(RecordKey, Arc<Record>)>) {
+        if self.current.is_empty() && self.previous.is_empty() {
+            return;
+        }
+        records.retain(|(key, record)| {
+            let hash = record_hash(key, record) as u64;
+            !self.current.contains_key(&hash) && !self.previous.contains_key(&hash)
+        });
+    }
+}
+
+impl Site {
+    /// These records of one place, each with its hash, are being removed. What a replica removes because it leaves or
+    /// starts over is not remembered. Nor is anything beside release 0.3.0, where a record's wait holds up no other.
+    pub(crate) fn note_collected(&mut self, records: &[(RecordKey, u128)]) {
+        let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
+        let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));
+        let proves_age = self.routing.ring().cluster().has_feature(features::UPKEEP);
+        if is_agreed && proves_age && !active(Mutant::CollectedComesBack) {
+            self.collected.go_on(self.now.time);
+            let hashes = records.iter().map(|(_, hash)| (*hash as u64, ()));
+            self.collected.current.extend(hashes);
+        }
+    }
+}
