@@ -15,6 +15,7 @@ use crate::garbage::Collector;
 use crate::health::space_for_merges;
 use crate::meta;
 use crate::page_cache::Wait;
+use crate::priority::{give_way, yield_if_due};
 use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
@@ -22,9 +23,6 @@ use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
 use crate::wal::Spot;
 
-/// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold
-/// up commits.
-const NICENESS: i32 = 5;
 /// The pause before a failure is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// The flusher looks this often for segments that nobody needs any more.
@@ -78,6 +76,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
         }
         let names = part.names.from(from);
         let of_kind = names.take_while(|(name, _)| meta::is_fact(name) == meta::is_fact(from));
+        let of_kind = of_kind.inspect(|_| yield_if_due());
         let items = of_kind.map(|(name, place)| Ok((Bytes::copy_from_slice(name), read(shared, part, name, place)?)));
         let Err(error) = shared.tables.flush(items) else {
             left.pop();
@@ -175,12 +174,4 @@ fn find_damage(shared: &Shared) -> bool {
     let corrupt = Scrubber::default().first_corruption(&shared.tables, must_stop);
     shared.tables.add_corruption(corrupt.clone());
     !corrupt.is_empty()
-}
-
-/// Lowers this thread's priority, so that it yields to those that serve clients when processors are short.
-pub fn give_way() {
-    // Elsewhere it would concern the whole process, and not the calling thread alone.
-    if cfg!(target_os = "linux") {
-        let _ = rustix::process::setpriority_process(None, NICENESS);
-    }
 }

@@ -23,6 +23,7 @@ mod meta;
 mod options;
 mod pace;
 mod page_cache;
+mod priority;
 mod prober;
 mod raft_logs;
 mod read_ahead;
@@ -40,8 +41,8 @@ mod wal;
 
 pub use directory::{FORMAT, check, format_of, set_aside};
 pub use error::OpenError;
-pub use flusher::give_way;
 pub use options::{Budget, FsyncFault, StoreOptions};
+pub use priority::give_way;
 pub use salvage::salvage;
 pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
 pub use store::{Completions, Opened, Store};

@@ -19,6 +19,7 @@ use twox_hash::xxhash3_128::Hasher;
 
 use crate::direct_io::DiskReader;
 use crate::meta::{self, Facts};
+use crate::priority::yield_if_due;
 use crate::shared::lock;
 use crate::tables::{TableFile, Tables, damaged, is_lost};
 use crate::wal::{Log, Position};
@@ -178,6 +179,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     let mut next = (!meta::is_fact(from)).then(|| meta::range().start);
     let mut at = from.to_vec();
     for item in tables.entries(from, None, Direction::Forwards, |_| true) {
+        yield_if_due();
         let (name, stored) = match item {
             Ok(item) => item,
             // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the

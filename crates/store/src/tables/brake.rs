@@ -1,4 +1,4 @@
-//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps.
+//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps, so a merge also yields here.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
+
+use crate::priority::yield_if_due;
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -40,6 +42,7 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        yield_if_due();
         if self.is_on() {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }
