@@ -19,7 +19,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
-use crate::site::background::{microseconds_at, page_at};
+use crate::site::background::{TRANSFERS_FLOOR, microseconds_at, page_at};
 
 /// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 250;
@@ -33,6 +33,8 @@ const REMOVING_MAX: usize = 8;
 const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
+/// Work that is spread goes at the rate that would end it in this part of a second.
+const SPREAD_PARTS: u64 = 4;
 
 /// How much of a place must go.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,6 +57,11 @@ pub(crate) struct Cleanup {
     /// A record of each page that is being removed, the oldest first.
     removing: VecDeque<RecordKey>,
     reading: Option<(Place, Token)>,
+    /// Places come in batches beside clients. All sources of a batch begin at the same moment, so their work is spread
+    /// out, although their budgets would allow a burst.
+    pub is_spread: bool,
+    /// About what was left at the last page.
+    bytes_left: u64,
     due: Time,
 }
 
@@ -72,6 +79,12 @@ impl Cleanup {
     #[must_use]
     pub(crate) fn is_clear(&self, place: Place) -> bool {
         !self.left.contains_key(&place)
+    }
+
+    /// True if nothing is left of any place.
+    #[must_use]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.left.is_empty()
     }
 
     /// About how many records are left.
@@ -108,7 +121,7 @@ impl Cleanup {
         }
         let whole = site.routing.partitions().range(place);
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
-        let (records_max, bytes_max) = page_at(site.background.transfers.share(), PAGE_RECORDS_MAX, PAGE_BYTES_MAX);
+        let (records_max, bytes_max) = page_at(self.rate(site), PAGE_RECORDS_MAX, PAGE_BYTES_MAX);
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
             direction: Direction::Forwards,
@@ -193,8 +206,23 @@ impl Cleanup {
         if !site.is_unsettled {
             let bytes: u64 = page.records.iter().map(|entry| entry.1.weight() as u64).sum();
             let cost = bytes.max(page.next.as_ref().map_or(0, |_| PAGE_COST_BYTES_MIN));
-            self.due = Time(site.now.time.0 + microseconds_at(site.background.transfers.share(), cost));
+            if let Some(record_bytes) = bytes.checked_div(page.records.len() as u64) {
+                self.bytes_left = record_bytes.saturating_mul(self.records_left());
+            }
+            self.due = Time(site.now.time.0 + microseconds_at(self.rate(site), cost));
         }
+    }
+
+    /// In bytes a second.
+    fn rate(&self, site: &Site) -> u64 {
+        let share = site.background.transfers.share();
+        if !self.is_spread {
+            return share;
+        }
+        self.bytes_left
+            .saturating_mul(SPREAD_PARTS)
+            .max(TRANSFERS_FLOOR)
+            .min(share)
     }
 }
 
@@ -205,7 +233,7 @@ mod tests {
     use super::*;
     use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
-    use crate::model::causality::{LwwRecord, Record};
+    use crate::model::causality::{LwwRecord, Payload, Record, Value};
     use crate::site::tests::alone;
 
     /// An unreadable page must not be retried in the same step, nor in every later one.
@@ -225,6 +253,38 @@ mod tests {
             site.now.time = site.now.time.plus_ms(20);
         }
         assert_eq!(asked, 2);
+    }
+
+    /// The pause after the first page of so many places, each with 1,000 records of 4 KiB.
+    fn pause_us(places: u16, is_spread: bool) -> u64 {
+        let mut site = alone();
+        let mut cleanup = Cleanup {
+            is_spread,
+            ..Cleanup::default()
+        };
+        (0..places).for_each(|at| cleanup.add((PartitionId(0), BucketId(1 + u32::from(at))), Extent::Records));
+        for at in 0..places {
+            cleanup.density.note(BucketId(1 + u32::from(at)), 1_000, 1.0);
+        }
+        let place = (PartitionId(0), BucketId(1));
+        let key = site.routing.partitions().head(place).with_sort_key(b"s");
+        let record = Arc::new(Record::Lww(LwwRecord {
+            payload: Payload::Value(Value::plain(vec![0; 4 << 10].into())),
+            ..LwwRecord::default()
+        }));
+        let page = ScanPage {
+            records: vec![(key.clone(), record); 16],
+            next: Some(key.to_bytes()),
+            ..ScanPage::default()
+        };
+        cleanup.on_page(place, page, &mut NoCopies, &mut site);
+        cleanup.due.0 - site.now.time.0
+    }
+
+    #[test]
+    fn a_small_batch_is_spread_out_and_a_large_one_takes_the_whole_share() {
+        assert!(pause_us(1, true) > pause_us(1, false) * 3 / 2);
+        assert_eq!(pause_us(10, true), pause_us(10, false));
     }
 
     #[test]

@@ -387,6 +387,7 @@ impl SnapshotTransfer {
 }
 
 /// All groups of a source share the rate that its clients leave. An operator's ceiling is for the member that pulls.
+/// No pull waits longer than [`GIVE_MS_MAX`], so each group gets a page in that time, even beyond the rate.
 fn pay_for_giving(bytes: u64, began_at: Time, site: &mut Site) {
     let pause_us = microseconds_at(site.background.transfers.share(), bytes);
     let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));

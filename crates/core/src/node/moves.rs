@@ -12,7 +12,7 @@ use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Command, Part, Step};
 use crate::model::storage::{DiskSpace, ReplicaState};
-use crate::recovery::moves::{PROPOSAL_INTERVAL_MS, inherits, next_step};
+use crate::recovery::moves::{PROPOSAL_INTERVAL_MS, inherits, is_copied_by_other, next_step};
 use crate::recovery::rebuild::Aim;
 
 /// How soon to look whether the updates have ended that a step waits for, in milliseconds.
@@ -45,7 +45,22 @@ impl Node {
                 .all()
                 .for_each(|partition| self.take_up((partition, bucket.id)));
         }
-        self.moves.look_soon(&self.site);
+        let mut parts = ring.cluster().parts();
+        let are_others_copying = parts.any(|part| is_copied_by_other(self.site.id, part));
+        self.moves.is_ending = !are_others_copying && !ring.cluster().is_at_rest();
+        self.look_at_moves_soon();
+    }
+
+    fn look_at_moves_soon(&mut self) {
+        let is_working = !self.rebuild.is_idle() || !self.cleanup.is_idle();
+        self.moves.look_soon(is_working, &self.site);
+    }
+
+    /// Cleanup has got a page. After its last one, no step has to wait for further ones.
+    pub(super) fn on_cleaned(&mut self) {
+        if self.cleanup.is_idle() && self.moves.batches_proposals() {
+            self.look_at_moves_soon();
+        }
     }
 
     /// For the simulator: more steps of moves then fit into a run.
@@ -107,7 +122,7 @@ impl Node {
 
     /// All that was to be read of a place is here, durably.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
-        self.moves.look_soon(&self.site);
+        self.look_at_moves_soon();
         if aim == Aim::FirstCopy || self.site.replica_states.is_complete(place) {
             self.moves.copied.insert(place);
             return;
@@ -139,13 +154,13 @@ impl Node {
         if self.site.replica_states.of(place) == Some(ReplicaState::Clearing) {
             self.cleanup.add(place, Extent::Everything);
         }
-        self.moves.look_soon(&self.site);
+        self.look_at_moves_soon();
     }
 
     /// Finishes the cleanup of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
         if self.site.now.time < self.moves.due && self.moves.batches_proposals() {
-            return self.moves.look_soon(&self.site);
+            return self.look_at_moves_soon();
         }
         self.moves.due = Time::NEVER;
         let is_clear = |place: &Place| self.moves.is_saved(*place) && self.cleanup.is_clear(*place);

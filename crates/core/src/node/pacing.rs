@@ -35,6 +35,7 @@ impl Node {
     /// Runs with the housekeeping.
     pub(super) fn look_at_transfers(&mut self) {
         self.moves.note_requests(self.requests_so_far());
+        self.cleanup.is_spread = self.moves.batches_proposals();
         let records = self.rebuild.records_left() + self.cleanup.records_left() + self.consistent.records_left();
         self.site.background.set_backlog(Work::Transfers, records);
         self.site.background.restores_redundancy = self.rebuild.restores_redundancy(&self.site);

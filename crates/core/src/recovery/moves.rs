@@ -21,6 +21,9 @@ const LOOK_AFTER_MS: u64 = 100;
 /// clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew
 /// only costs the batching.
 pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
+/// The interval once no more steps are coming that could share the entry, in milliseconds. The last partitions of a
+/// move have six steps before them.
+const LAST_STEPS_INTERVAL_MS: u64 = 50;
 /// Client traffic is at least so many requests between two housekeepings, half a second apart.
 const BUSY_REQUESTS_MIN: u64 = 25;
 /// A proposal that is not decided after so many milliseconds counts as lost.
@@ -31,6 +34,13 @@ const LOST_MS: u64 = 1_000;
 pub(crate) fn inherits(node: NodeId, part: &Part) -> bool {
     let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
     part.change.is_some_and(shrinks) && part.next_replicas().contains(&node) && !part.ready.contains(&node)
+}
+
+/// True if a node other than this one makes a first copy of the partition.
+#[must_use]
+pub(crate) fn is_copied_by_other(node: NodeId, part: &Part) -> bool {
+    let mut others = part.goal.iter().flatten().filter(|other| **other != node);
+    others.any(|other| role_of(*other, part) == Role::Target)
 }
 
 /// The step that a node proposes once it has done what its role asks for.
@@ -87,6 +97,8 @@ pub(crate) struct Moves {
     pub due: Time,
     /// Steps never wait for the proposal interval.
     pub skips_batching: bool,
+    /// Partitions move, and no other node has a first copy before it.
+    pub is_ending: bool,
     /// The requests that this node had taken part in at the last housekeeping.
     requests: u64,
     has_traffic: bool,
@@ -129,10 +141,16 @@ impl Moves {
         self.proposed.is_some()
     }
 
-    /// A step may be ready.
-    pub(crate) fn look_soon(&mut self, site: &Site) {
+    /// A step may be ready. `is_working`: this node pulls or cleans up, and so will have further steps.
+    pub(crate) fn look_soon(&mut self, is_working: bool, site: &Site) {
         let ms = if self.batches_proposals() {
-            PROPOSAL_INTERVAL_MS - site.now.wall.0 % PROPOSAL_INTERVAL_MS
+            let are_more_coming = is_working || !self.is_ending;
+            let interval_ms = if are_more_coming {
+                PROPOSAL_INTERVAL_MS
+            } else {
+                LAST_STEPS_INTERVAL_MS
+            };
+            interval_ms - site.now.wall.0 % interval_ms
         } else {
             LOOK_AFTER_MS
         };
