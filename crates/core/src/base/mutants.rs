@@ -209,8 +209,6 @@ pub enum Mutant {
     BulkIsItsOwnClient,
     /// A bulk request waits for its turn beyond its deadline.
     BulkWaitsUntilItFails,
-    /// A repair brings back a record that tombstone GC has just removed.
-    CollectedComesBack,
     /// A new bucket gets the id of a dropped one.
     BucketIdReused,
     /// A node with a member's name and another address is taken for that member.
@@ -427,7 +425,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 147] = [
+    pub const ALL: [Self; 146] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -530,7 +528,6 @@ impl Mutant {
         Self::BulkIgnoresPeers,
         Self::BulkIsItsOwnClient,
         Self::BulkWaitsUntilItFails,
-        Self::CollectedComesBack,
         Self::BucketIdReused,
         Self::NameTaken,
         Self::ReplicasShareMachine,

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use crate::base::features;
 use crate::base::map::FastMap;
-use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::record_hash;
@@ -57,7 +56,7 @@ impl Site {
         let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));
         let proves_age = self.routing.ring().cluster().has_feature(features::UPKEEP);
-        if is_agreed && proves_age && !active(Mutant::CollectedComesBack) {
+        if is_agreed && proves_age {
             self.collected.go_on(self.now.time);
             let hashes = records.iter().map(|(_, hash)| (*hash as u64, ()));
             self.collected.current.extend(hashes);

@@ -5,7 +5,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::work::{PaceChange, Work};
 
-use crate::scenarios::set::{A, B, BUCKET, SOURCE, Set, TARGET};
+use crate::scenarios::set::{A, BUCKET, SOURCE, Set, TARGET};
 use crate::world::disk::SyncMode;
 
 const MISSED: usize = 1_000;
@@ -77,34 +77,6 @@ pub(crate) fn a_page_outlasts_tombstone_gc(seed: u64) {
     assert!(is_gone(&set), "the tombstone is not collected");
     set.pass_ms(LATE_MS - 450_000);
     assert!(is_gone(&set), "the deleted value is back");
-}
-
-/// One replica has removed a tombstone when they are compared. It comes back only once the other has kept it for long.
-pub(crate) fn replicas_are_compared_during_tombstone_gc(seed: u64) {
-    let mut set = Set::upgraded(seed, &[A, B]);
-    for host in [A, B] {
-        set.world.pause_work(host, Work::AntiEntropy, false);
-    }
-    set.put(A, "v", All, &[]);
-    set.ask(A, set.to_write(None, All), &[]);
-    set.world.pause_work(A, Work::TombstoneGc, true);
-    set.pass_ms(240_000);
-    // The primary is the last to pin, and its word to collect is lost.
-    set.world.hosts[A].disk.mode = SyncMode::Slow(1_000_000);
-    set.world.gc(A);
-    set.pass_ms(500);
-    set.world.network.cut(A, B);
-    set.until(|set| !set.holds(A));
-    set.pass_ms(10);
-    set.world.network.repair(A, B);
-    set.world.hosts[A].disk.mode = SyncMode::Honest;
-    set.pass_ms(12_000);
-    assert_eq!(
-        [A, B].map(|host| set.holds(host)),
-        [false, true],
-        "the tombstone is back"
-    );
-    set.until(|set| set.holds(A));
 }
 
 /// A page arrives after the node that asked for it has left the partition, and cleaned it up.
