@@ -4,8 +4,7 @@
 //!
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
-//!      resident          resident, or                           resident         block cache     page cache
-//!                        block cache
+//!      resident       resident or cached                        resident         block cache     page cache
 //! ```
 
 use std::fs::File;

@@ -161,8 +161,8 @@ pub fn append(text: &mut String, lives: &[Life]) {
     let _ = writeln!(
         text,
         "\nThree nodes. Pairs are of {} keys and of {}.\n\n\
-         | event | µs a key | ratio | µs of CPU a key | ratio | all tables, MiB | backups, MiB | peak memory of a node, \
-         MiB |\n|---|--:|--:|--:|--:|--:|--:|--:|",
+         | event | µs a key | ratio | µs of CPU a key | ratio | all tables, MiB | backups, MiB | peak memory of a \
+         node, MiB |\n|---|--:|--:|--:|--:|--:|--:|--:|",
         grouped(tenth.keys as f64),
         grouped(all.keys as f64)
     );
