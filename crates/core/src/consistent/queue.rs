@@ -190,7 +190,8 @@ impl Queue {
         self.end_wait(rank)
     }
 
-    fn is_open(&self, task: &Task) -> bool {
+    /// False once the task's call has been cancelled or closed.
+    pub(crate) fn is_open(&self, task: &Task) -> bool {
         self.open.get(&task.call) == Some(&task.rank)
     }
 

@@ -445,6 +445,11 @@ impl Service {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
             Ending::Waits(signals) => return self.queue.wait(task, signals, share),
+            // The call was cancelled while its job waited for the store, before the job claimed its keys.
+            Ending::Blocked(_) if !self.queue.is_open(&task) => {
+                self.is_sweep_due |= self.database.on_cancelled(task.call);
+                return;
+            }
             Ending::Blocked(signal) => return self.queue.block(task, signal, share),
             Ending::Redirected(redirect) => Answer::Redirected(redirect),
             Ending::Stale | Ending::Swept { .. } => return self.queue.close(task.call),

@@ -23,7 +23,7 @@ use crate::tx::State;
 /// That is longer than the locks of a silent node last.
 const CLAIM_MS: u64 = 3_000;
 /// A group takes no more claims than this. A client without one only risks its turn.
-const CLAIMS_MAX: usize = 16_384;
+const CLAIMS_MAX: usize = 4_096;
 /// The same for one key. Each waiter that runs goes through the claims, and the first ones hold up all later clients.
 const KEY_CLAIMS_MAX: usize = 256;
 
