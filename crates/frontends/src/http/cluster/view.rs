@@ -21,10 +21,10 @@ impl ClusterView {
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
-        let shares = cluster.shares();
+        let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
-            let moves = MovesView::new(id, shares[&id], &survey);
+            let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
             NodeRow::of(id, member, moves, counts.get(&id).copied().unwrap_or(0), node, &survey)
         });
         let blocked = blocked(cluster, &survey);
@@ -149,20 +149,22 @@ impl MovesView {
     pub fn of(node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
         let share = cluster.shares().remove(&node.id()).unwrap_or_default();
-        Self::new(node.id(), share, &survey)
+        Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
     }
 
-    fn new(id: NodeId, share: CopyCounts, survey: &Survey) -> Self {
+    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &Survey) -> Self {
         let is_copying = share.to_take > 0 && !survey.away.contains(&id);
         let usage = survey.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
+        // A node tells no time while it learns its backlog, nor during an upgrade from 0.3.0.
+        let by_bytes = (partition_bytes.saturating_mul(share.to_take.into())).checked_div(bytes_per_second);
         Self {
             holds: share.holds,
             to_take: share.to_take,
             to_give: share.to_give,
             to_clear: share.to_clear,
             bytes_per_second,
-            eta_seconds: usage.and_then(|usage| usage.transfers_seconds_left),
+            eta_seconds: usage.and_then(|usage| usage.transfers_seconds_left).or(by_bytes),
         }
     }
 }
