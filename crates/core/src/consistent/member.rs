@@ -190,7 +190,9 @@ impl GroupMember {
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.sending_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
-            self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
+            if self.journal.raft.has_committed_in_term() {
+                self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
+            }
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
@@ -246,7 +248,8 @@ impl GroupMember {
             commit = Some(append.commit);
         }
         journal.on_raft(header, message, site);
-        if let Some(index) = commit.filter(|_| journal.raft.leader() == Some(sender) && journal.raft.term() == term) {
+        let is_of_leader = journal.raft.leader() == Some(sender) && journal.raft.term() == term;
+        if let Some(index) = commit.filter(|_| is_of_leader && journal.raft.has_committed_in_term()) {
             self.stale_reader.on_leader_commit(index, site.now.time);
         }
     }

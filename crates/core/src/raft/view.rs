@@ -23,6 +23,13 @@ impl Raft {
         self.commit
     }
 
+    /// True if a committed entry is of this term. Until then even the leader's commit index may lack entries that
+    /// earlier leaders have committed.
+    #[must_use]
+    pub(crate) fn has_committed_in_term(&self) -> bool {
+        self.log.position(self.commit).is_some_and(|at| at.term == self.term())
+    }
+
     /// The voters, if the last entry that names them is committed.
     #[must_use]
     pub(crate) fn settled_voters(&self) -> Option<&[MemberId]> {

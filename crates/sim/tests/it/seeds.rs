@@ -462,3 +462,9 @@ fn a_backup_of_tables_needs_no_stamp() {
 fn lost_messages_may_stop_a_transaction() {
     is_clean(split::FLUSH_SEEDS_FROM + 609);
 }
+
+/// A new leader could commit nothing for seconds, and its old commit index let a follower go on answering stale reads.
+#[test]
+fn a_leader_that_has_committed_nothing_vouches_for_no_stale_read() {
+    is_clean(split::FLUSH_SEEDS_FROM + 845);
+}
