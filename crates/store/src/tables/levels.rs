@@ -248,8 +248,10 @@ mod tests {
             tables
                 .flush([Ok((name(0), Some(value(1))))].into_iter())
                 .expect("flushed");
+            // With so large a first level, the flushed table goes into the last one.
+            let strategy = Leveled::default().with_l0_threshold(1).with_table_target_size(1 << 30);
             let began = Instant::now();
-            assert!(merge(&tables.records, Leveled::default().with_l0_threshold(1)).expect("merged"));
+            assert!(merge(&tables.records, strategy).expect("merged"));
             println!(
                 "{count} tables: {opening:?} to open, {:?} to merge one",
                 began.elapsed()
