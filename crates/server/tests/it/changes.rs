@@ -168,9 +168,10 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
     let cluster = start(4);
     // With an id the next replica takes a write whose first one is starved.
     let id = [("torc-request-id", "fill")];
+    // A move's first pages come at once whatever the ceiling, so each partition has many.
     for key in 0..200 {
         cluster[0]
-            .ask("PUT", &format!("/v1/kv/default/{key}"), &id, &[b'x'; 8_000])
+            .ask("PUT", &format!("/v1/kv/default/{key}"), &id, &vec![b'x'; 64_000])
             .expect(204);
     }
     let plan = run(&cluster, "cluster plan --leave n4");
