@@ -203,6 +203,8 @@ pub enum Mutant {
     BulkFloods,
     /// Bulk requests wait for their window, however long a round trip takes.
     BulkHasNoFloor,
+    /// The floor lets bulk requests past the window although those in flight queue.
+    BulkFloorQueues,
     /// Bulk requests yield only to the clients of their coordinator.
     BulkIgnoresPeers,
     /// Bulk requests count as those of clients.
@@ -425,7 +427,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 146] = [
+    pub const ALL: [Self; 147] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -525,6 +527,7 @@ impl Mutant {
         Self::BulkUnpaced,
         Self::BulkFloods,
         Self::BulkHasNoFloor,
+        Self::BulkFloorQueues,
         Self::BulkIgnoresPeers,
         Self::BulkIsItsOwnClient,
         Self::BulkWaitsUntilItFails,

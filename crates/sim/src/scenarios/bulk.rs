@@ -1,5 +1,5 @@
 //! Bulk scenarios: an import keeps many requests under way. It is to take what the cluster's clients leave, all there
-//! is when it has none, and its floor in any case.
+//! is when it has none, and its floor wherever that builds no queue.
 
 use torc_core::base::id::RequestId;
 use torc_core::model::causality::Record;
@@ -67,6 +67,16 @@ pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
     let median_ms = puts_ms[puts_ms.len() / 2];
     assert!(median_ms <= 10, "the median put took {median_ms} ms");
     assert!(imports > 3 * FLOOR_REQUESTS / 2, "{imports} requests a second");
+}
+
+/// The links carry 1 MB a second, so the put would wait a third of a second behind all requests under way.
+pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
+    let mut stage = Stage::new(seed, A);
+    stage.set.world.network.bandwidth = Some(Bandwidth::new(1_000));
+    let Second { imports, puts_ms } = stage.pass_seconds(2, Some(A));
+    let median_ms = puts_ms[puts_ms.len() / 2];
+    assert!(median_ms <= 160, "the median put took {median_ms} ms");
+    assert!(imports > FLOOR_REQUESTS / 4, "{imports} requests a second");
 }
 
 /// A window's worth for each round trip would be far less than the floor.

@@ -132,6 +132,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::BulkWaitsUntilItFails, bulk::an_import_meets_a_busy_replica),
     (Mutant::BulkFloods, bulk::an_import_shares_a_narrow_link),
     (Mutant::BulkHasNoFloor, bulk::an_import_waits_for_slow_syncs),
+    (Mutant::BulkFloorQueues, bulk::an_import_shares_a_link_below_its_floor),
     (Mutant::MergesUnbounded, slow_disks::one_replica_of_three_is_slow),
     (Mutant::StampsUnbounded, slow_disks::the_only_replica_is_slow),
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),

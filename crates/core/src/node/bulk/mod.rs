@@ -4,7 +4,7 @@
 //! many under way.
 //!
 //! ```text
-//! request ──▶ waiting ──no clients; or in pace and within the window; or below the floor; or overdue──▶ running
+//! request ──▶ waiting ──no clients; or in pace and within the window; or below the floor with no queue; or overdue──▶ running
 //! ```
 
 mod rooms;
@@ -24,10 +24,12 @@ use crate::site::Site;
 use crate::site::background::microseconds_at;
 use crate::site::local::{Origin, RunsAt};
 
-/// The least rate, in bytes a second. It also holds where round trips are too long for the window.
+/// The least rate while requests don't queue, in bytes a second, also where round trips are too long for the window.
 const FLOOR: u64 = 2 << 20;
 /// Beside clients, a request begins only while those that run cost less than this: a millisecond or two of each node.
 const WINDOW_BYTES: u64 = 32 << 10;
+/// A request has met a queue if it takes so many times as long as usual. It may wait for two syncs without one.
+const QUEUED_FACTOR: u64 = 3;
 /// What a command costs beside its bytes, as a record does in its weight: small ones take time by their number.
 const COMMAND_BYTES: usize = 128;
 /// Requests that are late may make up for this much, in microseconds: timers fire about a millisecond late.
@@ -43,11 +45,19 @@ struct Waiting {
     overdue_at: Time,
 }
 
+#[derive(Debug)]
+struct Running {
+    cost: u64,
+    since: Time,
+    began_within_window: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Bulk {
     waiting: VecDeque<Waiting>,
-    /// The cost of each request that runs.
-    running: BTreeMap<RequestId, u64>,
+    running: BTreeMap<RequestId, Running>,
+    /// How long a request takes without a queue, in microseconds.
+    usual_us: Option<u64>,
     rooms: Rooms,
     /// When the last request is paid for at the controllers' rate, and when at the floor.
     paced_until: Time,
@@ -100,8 +110,7 @@ impl Node {
     }
 
     pub(super) fn on_bulk_ended(&mut self, id: RequestId, outcome: Outcome) {
-        self.bulk.running.remove(&id);
-        self.bulk.due = self.site.now.time;
+        self.bulk.on_ended(id, &outcome, self.site.now.time);
         self.reply(id, outcome);
     }
 
@@ -127,35 +136,60 @@ impl Bulk {
         self.due = now;
     }
 
+    fn on_ended(&mut self, id: RequestId, outcome: &Outcome, now: Time) {
+        let ended = self.running.remove(&id);
+        if let Some(ended) = ended.filter(|_| !matches!(outcome, Outcome::Failed(_))) {
+            let took_us = now.0.saturating_sub(ended.since.0).max(1);
+            // Requests beyond the window may build a queue, and a single slow one proves little.
+            let growth = if ended.began_within_window { 2 } else { 1 };
+            self.usual_us = Some(self.usual_us.map_or(took_us, |usual_us| took_us.min(growth * usual_us)));
+        }
+        self.due = now;
+    }
+
     /// The first request, if it may begin now. An overdue one takes those before it along.
     fn next(&mut self, site: &mut Site) -> Option<Waiting> {
         let now = site.now.time;
         self.rooms.ask(site);
         let room = self.rooms.least(site);
         let overdue_at = self.waiting.iter().map(|waiting| waiting.overdue_at).min()?;
-        let turn_at = self.turn_beside_clients().min(overdue_at);
+        let turn_at = self.turn_beside_clients(now).min(overdue_at);
         if room.has_clients && now < turn_at {
             self.due = turn_at.min(self.rooms.ask_at);
             return None;
         }
         let first = self.waiting.pop_front()?;
         let cost = cost_of(&first.request.command) as u64;
-        self.running.insert(first.request.id, cost);
+        let running = Running {
+            cost,
+            since: now,
+            began_within_window: self.is_within_window(),
+        };
+        self.running.insert(first.request.id, running);
         if room.has_clients {
             self.pay(cost, room.bytes_per_second, now);
         }
         Some(first)
     }
 
-    fn turn_beside_clients(&self) -> Time {
-        let in_flight: u64 = self.running.values().sum();
-        if in_flight < WINDOW_BYTES || active(Mutant::BulkFloods) {
+    fn is_within_window(&self) -> bool {
+        self.running.values().map(|running| running.cost).sum::<u64>() < WINDOW_BYTES
+    }
+
+    fn turn_beside_clients(&self, now: Time) -> Time {
+        if self.is_within_window() || active(Mutant::BulkFloods) {
             self.paced_until
-        } else if active(Mutant::BulkHasNoFloor) {
+        } else if active(Mutant::BulkHasNoFloor) || (self.may_be_queueing(now) && !active(Mutant::BulkFloorQueues)) {
             Time::NEVER
         } else {
             self.floor_until
         }
+    }
+
+    /// More requests in flight bridge a long round trip. Where they queue, more would only lengthen the clients' wait.
+    fn may_be_queueing(&self, now: Time) -> bool {
+        let queued_us = QUEUED_FACTOR * self.usual_us.unwrap_or(0);
+        (self.running.values()).any(|running| now.0.saturating_sub(running.since.0) >= queued_us)
     }
 
     /// A request that begins before its turn leaves no debt, so a turn is never further off than one request's cost.
