@@ -139,6 +139,8 @@ pub enum Mutant {
     DecisionForgotten,
     /// A node without a vote in the cluster group never asks what it has decided.
     NewsUnasked,
+    /// A leader that has committed nothing in its term vouches for stale reads.
+    NewLeaderVouches,
     /// The records of a cancelled move stay on the target's disk.
     CopyKept,
     /// Tombstones are collected while a target copies their partition.
@@ -427,7 +429,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 147] = [
+    pub const ALL: [Self; 148] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -495,6 +497,7 @@ impl Mutant {
         Self::LeaverNotTold,
         Self::DecisionForgotten,
         Self::NewsUnasked,
+        Self::NewLeaderVouches,
         Self::CopyKept,
         Self::GcUnderGoal,
         Self::GcBesideFormer,

@@ -1,6 +1,7 @@
 //! Read-only accessors: what a node may ask its Raft member about the log and the other members.
 
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::raft::message::{MemberId, Position};
 use crate::raft::{Raft, Role, agreed};
 
@@ -27,7 +28,7 @@ impl Raft {
     /// earlier leaders have committed.
     #[must_use]
     pub(crate) fn has_committed_in_term(&self) -> bool {
-        self.log.position(self.commit).is_some_and(|at| at.term == self.term())
+        self.log.position(self.commit).is_some_and(|at| at.term == self.term()) || active(Mutant::NewLeaderVouches)
     }
 
     /// The voters, if the last entry that names them is committed.
