@@ -60,6 +60,14 @@ groups:
           summary: "{{ $labels.instance }}: the node reaches no majority of the cluster group, so members, buckets and users can't change{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do if they are lost."
           manual: "docs/operations/recovery.md#rescue-the-cluster-group"
+      - alert: TorcGroupDiverged
+        expr: torc_finding{finding="group_diverged"} > 0
+        for: 0m
+        labels: { severity: page, finding: group_diverged }
+        annotations:
+          summary: "{{ $labels.instance }}: within the last hour a Raft group has lost committed entries, because a disk has gone back in time{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log names the bucket whose last writes are lost. If it names none, check the members, buckets and users, and make the lost changes again. Wipe disks rather than restore them."
+          manual: "docs/operations/recovery.md#a-restored-disk"
       - alert: TorcBucketStopped
         expr: max by (job, bucket) (torc_finding{finding="bucket_stopped"} > 0 unless on (job, bucket, first_slot) torc_raft_has_leader == 1)
         for: 1m

@@ -139,6 +139,10 @@ pub enum Mutant {
     DecisionForgotten,
     /// A node without a vote in the cluster group never asks what it has decided.
     NewsUnasked,
+    /// Nodes don't compare their cluster states.
+    StatesUncompared,
+    /// A follower does not compare the leader's entries with those that it has committed.
+    CommittedUncompared,
     /// A leader that has committed nothing in its term vouches for stale reads.
     NewLeaderVouches,
     /// The records of a cancelled move stay on the target's disk.
@@ -429,7 +433,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 148] = [
+    pub const ALL: [Self; 150] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -497,6 +501,8 @@ impl Mutant {
         Self::LeaverNotTold,
         Self::DecisionForgotten,
         Self::NewsUnasked,
+        Self::StatesUncompared,
+        Self::CommittedUncompared,
         Self::NewLeaderVouches,
         Self::CopyKept,
         Self::GcUnderGoal,

@@ -246,6 +246,7 @@ enums! {
         19 Split { group group first first }
         20 SplitDone { 0 group }
         21 ReassignSplit { child child avoided avoided }
+        22 Reconcile { after after state state }
     }
     Step {
         1 Join { source source target target }
@@ -302,6 +303,8 @@ mod tests {
             Command::ReassignSplit { child, avoided }.to_bytes()[..],
             [1, 21, 6, 1, 5]
         );
+        let (after, state) = (7, Bytes::from_static(b"s"));
+        assert_eq!(Command::Reconcile { after, state }.to_bytes()[..], [1, 22, 7, 1, b's']);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Commands of the cluster group's state machine, and their results.
 
+use bytes::Bytes;
+
 use crate::access::{self, Authority};
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::backups::JobChange;
@@ -135,6 +137,13 @@ pub enum Command {
     SplitDone(GroupId),
     /// The new group of a split, which is not founded yet, gives way to another one on none of these nodes.
     ReassignSplit { child: GroupId, avoided: Vec<NodeId> },
+    /// The nodes' states have diverged, and all take the leader's (`metadata/divergence.rs`).
+    Reconcile {
+        /// The entry that the state reflects. The command counts only as the next one.
+        after: u64,
+        /// What [`Cluster::to_bytes`](super::Cluster::to_bytes) gave at the leader.
+        state: Bytes,
+    },
 }
 
 impl Command {

@@ -249,6 +249,7 @@ impl Cluster {
             Command::Split { group, first } => self.order_split(index, group, first),
             Command::SplitDone(group) => self.end_split(index, group),
             Command::ReassignSplit { child, avoided } => self.reassign_split(index, child, &avoided),
+            Command::Reconcile { after, state } => self.reconcile(index, after, &state),
             Command::Secure { expected, authority } => self.secure(index, expected, authority),
             Command::Access { expected, change } => self.change_access(index, expected, change),
         }

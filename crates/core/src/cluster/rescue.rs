@@ -6,11 +6,11 @@
 //! begins a new *era*: its entries have higher numbers than any that the old group could have written.
 
 use crate::base::id::{GroupId, NodeId};
-use crate::cluster::Cluster;
+use crate::cluster::{Answer, Cluster, Refusal};
 
 /// The low bits of an entry's number count within its era.
 const ERA_SHIFT: u32 = 32;
-/// The lost voters may have given out ids that no survivor knows. So many are skipped.
+/// Entries that are lost may have given out ids. So many are skipped.
 const IDS_SKIPPED: u32 = 1_000;
 
 /// Why there is no rescue.
@@ -42,11 +42,25 @@ impl Cluster {
         next.mark_gone(index, lost);
         next.keep_needed_leavers();
         next.forget_gone(index);
-        next.change_parts(index, |part| part.epoch = index);
-        next.last_node += IDS_SKIPPED;
-        next.last_bucket += IDS_SKIPPED;
-        (next.epoch, next.decided) = (index, index);
+        next.supersede_lost_entries(index);
         next
+    }
+
+    /// Takes the leader's state. The verdict must not depend on this one, which differs from node to node.
+    pub(super) fn reconcile(&mut self, index: u64, after: u64, state: &[u8]) -> Result<Answer, Refusal> {
+        let fits = |state: &Self| (state.id, state.partitions) == (self.id, self.partitions) && state.epoch <= after;
+        let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_sound());
+        *self = state.ok_or(Refusal::Stale)?;
+        self.supersede_lost_entries(index);
+        Ok(Answer::Done)
+    }
+
+    /// Voids whatever was planned under entries that this state lacks, and skips the ids that they may have given out.
+    fn supersede_lost_entries(&mut self, index: u64) {
+        self.change_parts(index, |part| part.epoch = index);
+        self.last_node += IDS_SKIPPED;
+        self.last_bucket += IDS_SKIPPED;
+        (self.epoch, self.decided) = (index, index);
     }
 
     /// For a group that another group of a split bucket names: true if a rescue has lost the split that made it. Ids
@@ -55,7 +69,8 @@ impl Cluster {
         group.0 <= u64::from(self.last_bucket) && self.slot_group(group).is_none()
     }
 
-    /// 0 if the cluster group was never rescued. Each rescue raises it, since each skips ids of nodes.
+    /// 0 if the cluster group was never rescued. Each rescue raises it, since each skips ids of nodes. It is an upper
+    /// bound, for reconciling skips ids too.
     pub(super) fn rescues_max(&self) -> u16 {
         if era_of(self.epoch) == 0 {
             return 0;

@@ -102,6 +102,7 @@ impl Cluster {
         match command {
             Command::Secure { expected, .. } => self.is_secured() || *expected >= self.decided,
             Command::Access { .. } => true,
+            Command::Reconcile { state, .. } => Self::from_bytes(state).is_some_and(|state| state.is_secured()),
             _ => false,
         }
     }

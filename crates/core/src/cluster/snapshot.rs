@@ -74,7 +74,7 @@ fn member_id(node: NodeId, number: u64) -> MemberId {
 
 impl Cluster {
     /// Whether it satisfies the invariants that commands keep.
-    fn is_sound(&self) -> bool {
+    pub(super) fn is_sound(&self) -> bool {
         let is_placed = |parts: &[Part]| {
             parts.len() == usize::from(self.partitions) && parts.iter().all(|part| self.is_sound_part(part))
         };

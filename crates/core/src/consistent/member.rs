@@ -17,10 +17,11 @@ use crate::consistent::moment::database_of;
 use crate::consistent::service::Service;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::consistent::stale_reads::StaleReader;
-use crate::consistent::{Settings, part_of, say};
+use crate::consistent::{Settings, part_of, records, say};
 use crate::gossip::liveness::Liveness;
 use crate::model::storage::{AtHand, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
+use crate::protocol::effect::Notice;
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
 use bytes::Bytes;
@@ -44,6 +45,8 @@ pub(crate) struct GroupMember {
     member_ids: BTreeMap<NodeId, MemberId>,
     /// The leader's log does not continue this one, so a snapshot transfer is needed.
     is_behind: bool,
+    /// The last term whose leader lacked entries that this member has committed.
+    diverged_in: Option<u64>,
     /// The highest term, and when its election may be taken for failed.
     election: (u64, Time),
 }
@@ -61,6 +64,7 @@ impl GroupMember {
             loader: Loader::default(),
             member_ids: BTreeMap::new(),
             is_behind: false,
+            diverged_in: None,
         }
     }
 
@@ -163,6 +167,7 @@ impl GroupMember {
                 self.member_ids.insert(member_id.node, member_id);
                 self.choose_members(site);
             }
+            (Effect::Diverged, ..) => self.on_diverged(site),
             (Effect::Behind, _, Some(leader)) => {
                 self.is_behind = true;
                 say(
@@ -173,6 +178,17 @@ impl GroupMember {
                 );
             }
             _ => {}
+        }
+    }
+
+    /// Any record may show entries that the group has lost, so a snapshot transfer replaces all. Its pages reflect at
+    /// least as many entries as this member has applied, and so cover the leader's entries that it has skipped.
+    fn on_diverged(&mut self, site: &mut Site) {
+        let term = self.journal.raft.term();
+        if self.diverged_in.replace(term) != Some(term) {
+            let bucket = site.routing.ring().cluster().bucket_of(self.journal.group);
+            site.notice(Notice::Diverged { bucket });
+            self.on_damage(records::bounds(self.journal.bucket()), site);
         }
     }
 

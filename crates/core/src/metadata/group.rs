@@ -13,6 +13,7 @@ use crate::cluster::rescue::era_of;
 use crate::cluster::{Cluster, Command, NoRescue, Snapshot, drawn_member_id};
 use crate::gossip::liveness::Liveness;
 use crate::metadata::batching::Gathering;
+use crate::metadata::divergence::Divergence;
 use crate::metadata::log::MetadataLog;
 use crate::model::storage::{BootState, GroupLog, LogChange, StoreOp};
 use crate::protocol::message::Message;
@@ -41,6 +42,7 @@ pub struct Group {
     /// A log that replaces the metadata log once it is on the disk. Until then the current one does nothing.
     next: Option<(Token, GroupLog)>,
     gathering: Gathering,
+    divergence: Divergence,
     ask_at: Time,
     /// After which entry this node asked for news last, and when.
     asked: (u64, Time),
@@ -85,6 +87,7 @@ impl Group {
             random,
             next: None,
             gathering: Gathering::default(),
+            divergence: Divergence::default(),
             ask_at: now,
             asked: (0, now),
             led_at: now,
@@ -173,10 +176,21 @@ impl Group {
         if now >= self.ask_at {
             self.ask_at = now.plus_ms(if self.is_confirmed { ASK_MS } else { ASK_MS / 10 });
             let mut peers = self.draw_peers(1, site);
-            if self.led_at.plus_ms(LEADERLESS_MS / 2) <= now {
+            let has_diverged = self.divergence.take_found();
+            if has_diverged && self.is_leading() {
+                self.reconcile(site);
+            } else if has_diverged || self.led_at.plus_ms(LEADERLESS_MS / 2) <= now {
                 peers.extend(self.voters().filter(|node| site.peers.is_up(*node)));
             }
-            self.ask(&peers, site);
+            let digest = self.divergence.digest(&self.metadata_log);
+            self.ask(&peers, Some(digest), site);
+        }
+    }
+
+    fn reconcile(&mut self, site: &mut Site) {
+        let command = self.divergence.reconcile(&self.metadata_log, site);
+        if let Some(command) = command.filter(|command| command.to_bytes().len() <= PROPOSAL_BYTES_MAX) {
+            self.write(&command, site);
         }
     }
 
@@ -221,21 +235,24 @@ impl Group {
         }
         if self.asked.0 != applied || self.asked.1.plus_ms(ASK_AGAIN_MS) <= now {
             self.asked = (applied, now);
-            self.ask(&[from], site);
+            self.ask(&[from], None, site);
         }
     }
 
-    fn ask(&self, peers: &[NodeId], site: &mut Site) {
+    fn ask(&self, peers: &[NodeId], digest: Option<u64>, site: &mut Site) {
         if !peers.is_empty() && !active(Mutant::NewsUnasked) {
             let after = self.metadata_log.applied();
-            site.send(peers, Message::Cluster(ClusterMessage::Ask { after }));
+            site.send(peers, Message::Cluster(ClusterMessage::Ask { after, digest }));
         }
     }
 
     /// Another node asks, answers or proposes.
     pub fn on_message(&mut self, from: NodeId, message: ClusterMessage, site: &mut Site) {
         match message {
-            ClusterMessage::Ask { after } => {
+            ClusterMessage::Ask { after, digest } => {
+                if let Some(digest) = digest {
+                    self.divergence.compare(after, digest, &self.metadata_log);
+                }
                 let is_led = self.leader().is_some();
                 let answer = self
                     .metadata_log

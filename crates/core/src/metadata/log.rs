@@ -139,8 +139,9 @@ impl MetadataLog {
                     site.send(&[message.to.node], Message::Raft(CLUSTER_GROUP, Box::new(message)));
                 }
                 Effect::Replaced(member_id) => drop(self.member_ids.insert(member_id.node, member_id)),
-                // Whoever is behind asks, like every other node (`Group`).
-                Effect::Committed(_) | Effect::Confirmed(_) | Effect::Leader(_) | Effect::Behind => {}
+                // Whoever is behind or has diverged asks, like every other node (`Group`).
+                Effect::Committed(_) | Effect::Confirmed(_) | Effect::Leader(_) | Effect::Behind | Effect::Diverged => {
+                }
             }
         }
         if active(Mutant::DecisionForgotten) {

@@ -138,6 +138,11 @@ pub enum Notice {
     },
     /// This node had forgotten something that a peer remembers; it rebuilds.
     Regressed,
+    /// Members of a Raft group have committed different entries at one index, and the leader's win.
+    Diverged {
+        /// `None` for the cluster group.
+        bucket: Option<crate::base::id::BucketId>,
+    },
     /// This node's replica of a bucket is being rebuilt.
     Rebuilding { bucket: crate::base::id::BucketId },
     /// This node's replica of a bucket is complete again.

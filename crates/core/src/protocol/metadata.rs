@@ -11,6 +11,8 @@ pub enum ClusterMessage {
     Ask {
         /// The last entry that is known here, durably.
         after: u64,
+        /// A digest of the cluster state as of that entry. Release 0.3.0 neither sends nor reads one.
+        digest: Option<u64>,
     },
     /// These entries follow; all of them are committed.
     Entries {

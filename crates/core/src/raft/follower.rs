@@ -59,8 +59,11 @@ impl Raft {
             following.heartbeat = append.heartbeat;
             following.keep_after = append.keep_after;
         }
+        if self.contradicts_committed(&append) && !active(Mutant::CommittedUncompared) {
+            out.push(Effect::Diverged);
+        }
         let previous = append.previous;
-        // What is committed is in the log of every later leader, so there is nothing to compare.
+        // What is committed stays, and is in the log of every later leader unless a disk has failed Raft.
         let fits = previous.index <= self.commit || self.log.has(previous);
         if fits {
             let upto = previous.index + append.entries.len() as u64;
@@ -76,6 +79,18 @@ impl Raft {
         } else if !self.log.is_unsaved() {
             self.acknowledge(out);
         }
+    }
+
+    /// Whether the leader has an entry of another term at the last committed index that its message covers.
+    fn contradicts_committed(&self, append: &Append) -> bool {
+        let Some(committed) = self.commit.checked_sub(append.previous.index) else {
+            return false;
+        };
+        let covered = committed.min(append.entries.len() as u64);
+        let last = append.entries[..covered as usize].last();
+        let term = last.map_or(append.previous.term, |entry| entry.term);
+        let own = self.log.position(append.previous.index + covered);
+        own.is_some_and(|own| own.index > 0 && own.term != term)
     }
 
     /// Takes the leader's entries after `previous`.

@@ -156,6 +156,9 @@ pub enum Effect {
     /// The leader's log no longer connects to this member's: it needs a snapshot transfer (`Raft::copy`). Repeated
     /// until that has begun.
     Behind,
+    /// The leader has another entry at an index that this member has committed: a voter's disk has lost what it had
+    /// acknowledged. The member follows on, so its state must be replaced by the leader's. May be repeated.
+    Diverged,
     /// The node of another member has this member id now. The old one will never answer. Repeated until it is replaced.
     Replaced(MemberId),
 }

@@ -70,6 +70,11 @@ table! {
         "the node reaches no majority of the cluster group, so members, buckets and users can't change",
         "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do \
          if they are lost.";
+    GROUP_DIVERGED = "group_diverged", Critical, Node, "operations/recovery.md#a-restored-disk",
+        alert "TorcGroupDiverged" after "0m":
+        "within the last hour a Raft group has lost committed entries, because a disk has gone back in time",
+        "The log names the bucket whose last writes are lost. If it names none, check the members, buckets and users, \
+         and make the lost changes again. Wipe disks rather than restore them.";
     BUCKET_STOPPED = "bucket_stopped", Critical, Cluster, "operations/recovery.md#rescue-a-consistent-bucket",
         alert "TorcBucketStopped" after "1m" Unless
         "on (job, bucket, first_slot) torc_raft_has_leader == 1":

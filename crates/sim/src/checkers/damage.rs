@@ -14,6 +14,12 @@ pub(crate) fn check(host: usize, notice: &Notice, world: &World) -> Result<(), V
             format!("host {host} takes its disk for an old one, and no disk was ever lost"),
         );
     }
+    if matches!(notice, Notice::Diverged { .. }) && !world.hosts.iter().any(|host| host.has_old_disk) {
+        return Violation::new(
+            "damage",
+            format!("host {host} says {notice:?}, and no disk has gone back in time"),
+        );
+    }
     let speaks_of_damage = matches!(
         notice,
         Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Corruption { .. }

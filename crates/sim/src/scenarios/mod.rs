@@ -11,6 +11,7 @@ mod listings;
 mod locks;
 mod machines;
 mod members;
+mod old_disks;
 mod paced_groups;
 mod pacing;
 mod redis_port;
@@ -48,6 +49,8 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::WritesOnOldRing,
         fences::a_former_replica_starts_on_a_restored_disk,
     ),
+    (Mutant::StatesUncompared, old_disks::the_cluster_group_loses_an_entry),
+    (Mutant::CommittedUncompared, old_disks::a_bucket_loses_a_write),
     (Mutant::GcBesideFormer, copies::a_key_is_deleted_beside_an_aborted_copy),
     (Mutant::GcEarly, tombstones::a_tombstone_reaches_a_replica_late),
     (

@@ -103,7 +103,8 @@ impl Set {
         Self::with_setup(seed, nodes, only, |setup| setup.partitions = partitions)
     }
 
-    fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
+    /// The same with any change of the setup.
+    pub(crate) fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
         let bucket = only.id;
         let mut setup = Setup {
             nodes,

@@ -64,7 +64,7 @@ impl Run {
     }
 
     /// Everybody comes to know the same. If the majority was lost, the operator has rescued the group. A disk that
-    /// is older than its node believed may have decided something else once more.
+    /// is older than its node believed may have decided something else once more, which release 0.3.0 can't mend.
     pub(crate) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();
@@ -90,7 +90,7 @@ impl Run {
                 continue;
             }
             let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
-            if has_old_disk && self.world.setup.ring.is_none() {
+            if has_old_disk && self.world.setup.ring.is_none() && !self.world.setup.has_upkeep {
                 return Ok(());
             }
             let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();

@@ -468,3 +468,10 @@ fn lost_messages_may_stop_a_transaction() {
 fn a_leader_that_has_committed_nothing_vouches_for_no_stale_read() {
     is_clean(split::FLUSH_SEEDS_FROM + 845);
 }
+
+/// A snapshot of a running node's disk was restored unnoticed, and two entries of the cluster group then differed
+/// between nodes for good.
+#[test]
+fn nodes_whose_cluster_states_have_diverged_take_the_leaders() {
+    is_clean(100_000_260);
+}

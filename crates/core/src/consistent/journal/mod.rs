@@ -321,7 +321,9 @@ impl Journal {
                     self.clock = (site.now.wall.0, site.now.time)
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}
-                Effect::Confirmed(_) | Effect::Behind | Effect::Replaced(_) => self.news.push(effect),
+                Effect::Confirmed(_) | Effect::Behind | Effect::Diverged | Effect::Replaced(_) => {
+                    self.news.push(effect)
+                }
             }
         }
         if self.head.committed < self.raft.committed() {

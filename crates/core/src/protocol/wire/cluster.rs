@@ -14,9 +14,10 @@ const NOT_LED: u32 = 6;
 pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {
     let mut packed = v1::Cluster::default();
     match message {
-        ClusterMessage::Ask { after } => {
+        ClusterMessage::Ask { after, digest } => {
             packed.kind = ASK;
             packed.after = *after;
+            packed.data = digest.iter().flat_map(|digest| digest.to_le_bytes()).collect();
         }
         ClusterMessage::Level { is_led } => packed.kind = if *is_led { LED } else { NOT_LED },
         ClusterMessage::Entries { after, entries } => {
@@ -39,7 +40,10 @@ pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {
 pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterMessage, WireError> {
     let after = counted(packed.after)?;
     Ok(match packed.kind {
-        ASK => ClusterMessage::Ask { after },
+        ASK => {
+            let digest = packed.data.first_chunk().copied().map(u64::from_le_bytes);
+            ClusterMessage::Ask { after, digest }
+        }
         LED => ClusterMessage::Level { is_led: true },
         NOT_LED => ClusterMessage::Level { is_led: false },
         ENTRIES => {

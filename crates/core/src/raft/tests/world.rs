@@ -112,6 +112,7 @@ impl World {
                 }
             }
             Effect::Behind => host.is_behind = true,
+            Effect::Diverged => panic!("{node} has committed another entry than its leader"),
             Effect::Replaced(member_id) => self.replaced.push(member_id),
         }
     }

@@ -175,6 +175,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             let avoided = Vec::from_iter(avoided.iter().map(&name)).join(", ");
             tracing::info!(entry, avoided, "a split has waited for a node, and is given to others");
         }
+        Command::Reconcile { .. } => tracing::warn!(entry, "the nodes take the leader's state of the cluster"),
         Command::Found { group, after, voters } => {
             let bucket = ring
                 .cluster()

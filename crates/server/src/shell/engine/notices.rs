@@ -26,6 +26,15 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         Notice::Regressed => {
             tracing::warn!("a peer remembers more of this node than its disk does: it rebuilds from the other nodes");
         }
+        Notice::Diverged { bucket: None } => tracing::error!(
+            "the nodes disagree on the cluster's state, since a disk has gone back in time: check the members, \
+             buckets and users"
+        ),
+        Notice::Diverged { bucket: Some(bucket) } => tracing::error!(
+            bucket = name_of(*bucket),
+            "the leader lacks acknowledged writes that this node has, since a disk has gone back in time: they are \
+             lost, and this node copies the leader's records"
+        ),
         // Every new node begins so. Where something was lost, another line says that.
         Notice::Rebuilding { bucket } => tracing::info!(
             bucket = name_of(*bucket),

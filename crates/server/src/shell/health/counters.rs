@@ -12,7 +12,7 @@ use torc_frontends::requests::{Operation, Verdict};
 
 use super::now;
 use crate::shell::Shell;
-use crate::shell::metrics::counters::LATENCY_BOUNDS_US;
+use crate::shell::metrics::counters::{DIVERGED, LATENCY_BOUNDS_US};
 
 const READ_EVERY: Duration = Duration::from_secs(1);
 /// Rates are taken over so many readings.
@@ -46,6 +46,7 @@ struct Reading {
     access_refused: u64,
     disk_errors: u64,
     damaged: u64,
+    diverged: u64,
     context_entries_pruned: u64,
     changes_dropped: u64,
     log_lines_dropped: u64,
@@ -94,6 +95,7 @@ fn read(shell: &Shell) -> Reading {
             .sum()
     };
     let over_budget = common.clients.memory_budget.refused() + stats.over_budget;
+    let diverged = engine.measures.notices().find(|(name, _)| *name == DIVERGED);
     Reading {
         requests: verdicts.iter().sum(),
         failed: verdicts[Verdict::Failed as usize] + verdicts[Verdict::Unknown as usize],
@@ -104,6 +106,7 @@ fn read(shell: &Shell) -> Reading {
         access_refused: common.security.audit.refusals().map(|(_, count)| count).sum(),
         disk_errors: store.read_errors + store.damaged_segments,
         damaged: stats.damaged_records + stats.discarded_files,
+        diverged: diverged.map_or(0, |(_, count)| count),
         context_entries_pruned: stats.context_entries_pruned,
         changes_dropped: stats.dropped_changes,
         log_lines_dropped: crate::logging::dropped_lines(),
@@ -186,6 +189,8 @@ impl Watch {
         );
         let what = "corrupt records or files were found on this node's disk";
         judge_events(&table::DAMAGE_FOUND, HOUR_MS, |it| it.damaged, what);
+        let what = "conflicts were found between what members of a Raft group have committed";
+        judge_events(&table::GROUP_DIVERGED, HOUR_MS, |it| it.diverged, what);
         let what = "entries were pruned from contexts: overwritten values may come back";
         judge_events(&table::CONTEXT_PRUNED, HOUR_MS, |it| it.context_entries_pruned, what);
         let what = "records of change feeds and streams were dropped for lack of disk space";

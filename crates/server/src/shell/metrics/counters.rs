@@ -97,12 +97,16 @@ impl Measures {
     }
 }
 
+/// The name of [`Notice::Diverged`], from whose count a finding follows.
+pub const DIVERGED: &str = "diverged";
+
 fn notice_name(notice: &Notice) -> &'static str {
     match notice {
         Notice::Decided { .. } => "decided",
         Notice::RingConflict { .. } => "ring_conflict",
         Notice::NewActorEpoch { .. } => "new_life",
         Notice::Regressed => "regressed",
+        Notice::Diverged { .. } => DIVERGED,
         Notice::Rebuilding { .. } => "rebuilding",
         Notice::Rebuilt { .. } => "rebuilt",
         Notice::DamagedRecord { .. } => "damaged_record",

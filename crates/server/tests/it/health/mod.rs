@@ -7,6 +7,7 @@ mod disk;
 mod doctor;
 mod machines;
 mod members;
+mod old_disks;
 mod outcomes;
 mod security;
 mod splits;

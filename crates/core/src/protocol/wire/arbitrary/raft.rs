@@ -60,7 +60,7 @@ pub(super) fn message() -> impl Strategy<Value = Message> {
 pub(super) fn cluster_message() -> impl Strategy<Value = ClusterMessage> {
     let entries = prop::collection::vec(entry(), 0..4);
     prop_oneof![
-        counted().prop_map(|after| ClusterMessage::Ask { after }),
+        (counted(), any::<Option<u64>>()).prop_map(|(after, digest)| ClusterMessage::Ask { after, digest }),
         any::<bool>().prop_map(|is_led| ClusterMessage::Level { is_led }),
         (counted(), entries).prop_map(|(after, entries)| ClusterMessage::Entries { after, entries }),
         bytes().prop_map(ClusterMessage::Snapshot),

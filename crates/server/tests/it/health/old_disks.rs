@@ -1,0 +1,70 @@
+//! A snapshot of a running node's disk is restored while the only other node with its last entries is down.
+
+use std::process::Command;
+
+use rustix::process::Signal;
+use torc_frontends::findings::table;
+
+use super::{WAIT, come, finding_of, small};
+use crate::harness::{Cluster, Node, done, eventually};
+
+/// Writes a key of `strong`, and creates or changes a bucket.
+fn change(node: &Node, key: &str, bucket_settings: &str) {
+    for (path, body) in [
+        (&*format!("/v1/kv/strong/{key}"), "v"),
+        ("/v1/buckets/b", bucket_settings),
+    ] {
+        eventually(path, WAIT, || node.ask("PUT", path, &[], body.as_bytes()).status < 300);
+    }
+}
+
+/// The nodes disagreed for good, and nothing said so.
+#[test]
+fn groups_that_have_lost_committed_entries_say_so_and_converge() {
+    let mut cluster = Cluster::start(&small(3));
+    change(&cluster[0], "before", "{}");
+    let [restored, keeper, away] = cluster.roles("strong");
+    cluster[away].kill();
+    let (dir, copy) = (cluster[restored].dir.clone(), cluster.dir.path().join("copy"));
+    change(&cluster[restored], "copied", "{}");
+    cluster[restored].signal(Signal::STOP);
+    done(
+        &Command::new("cp")
+            .arg("-r")
+            .args([&dir, &copy])
+            .output()
+            .expect("cp starts"),
+    );
+    cluster[restored].signal(Signal::CONT);
+    change(&cluster[restored], "lost", r#"{"siblings_max": 7}"#);
+    let shown_at = |node: &Node, key: &str| node.get(&format!("/v1/kv/strong/{key}?stale=true")).status;
+    eventually("the follower has it", WAIT, || {
+        shown_at(&cluster[keeper], "lost") == 200
+    });
+    cluster[keeper].stop();
+    cluster[restored].kill();
+    std::fs::remove_dir_all(&dir).expect("a folder of this test");
+    std::fs::rename(&copy, &dir).expect("a folder of this test");
+
+    cluster[away].start();
+    cluster[restored].start();
+    cluster[restored].await_ready();
+    change(&cluster[restored], "kept", r#"{"ttl": 9}"#);
+    cluster[keeper].start();
+    cluster.await_ready();
+
+    let seen = come(&cluster[keeper], &[&table::GROUP_DIVERGED]);
+    eventually("all have the leader's records and settings", WAIT, || {
+        cluster.nodes.iter().all(|node| {
+            let settings = node.json("/v1/buckets/b");
+            let keys = ["before", "lost", "kept"].map(|key| shown_at(node, key));
+            keys == [200, 404, 200] && settings["ttl"] == 9 && settings["siblings_max"] != 7
+        })
+    });
+    let tells = |node: &Node| node.log().contains("the nodes disagree on the cluster's state");
+    let teller = cluster.nodes.iter().find(|node| tells(node)).expect("the leader tells");
+    eventually("it has the finding too", WAIT, || {
+        finding_of(teller, &table::GROUP_DIVERGED).is_some()
+    });
+    seen.go_in_time(&cluster[keeper]);
+}
