@@ -475,3 +475,10 @@ fn a_leader_that_has_committed_nothing_vouches_for_no_stale_read() {
 fn nodes_whose_cluster_states_have_diverged_take_the_leaders() {
     is_clean(100_000_260);
 }
+
+/// A group split while the run was judged, and the backup was compared with the parent's copy of a record that the
+/// child had deleted. The comparison now waits for that copy to go.
+#[test]
+fn a_backup_of_tables_is_compared_with_groups_at_rest() {
+    is_clean(7_000_004_966);
+}

@@ -14,13 +14,13 @@ use crate::consistent::Run;
 pub(super) const KEPT_MS: u64 = 3_600_000;
 
 impl Run<Clients> {
-    pub(super) fn check_backup(&mut self, host: usize) -> Result<(), Violation> {
+    pub(super) fn check_backup(&mut self, hosts: &[usize]) -> Result<(), Violation> {
         let Some(first) = self.clients.first_mark else {
             return Ok(());
         };
         let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
         loop {
-            let copied = copier.on_replies(&self.call(host, copier.job(), "feed".into())?);
+            let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
             // A group that got its slots again may have lost changes, and says so.
             if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.has_rescue() {
                 return Ok(());
@@ -39,6 +39,8 @@ impl Run<Clients> {
             BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
         restored.retain(|name, record| is_of_table(name) && record.is_some());
         self.await_disks()?;
+        // A group may have split since the checks began, and still hold old copies of its child's records.
+        self.check_groups(hosts)?;
         let groups = self.records_at_rest()?;
         let all = groups.iter().flat_map(|(_, records)| records);
         // Every group has a table's settings.

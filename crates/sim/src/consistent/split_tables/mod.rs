@@ -86,7 +86,7 @@ impl Workload for Clients {
             return Ok(());
         }
         run.check_stream(hosts[0], &table["LatestStreamArn"], &items)?;
-        run.check_backup(hosts[0])
+        run.check_backup(hosts)
     }
 }
 
