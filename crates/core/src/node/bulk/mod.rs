@@ -4,7 +4,7 @@
 //! many under way.
 //!
 //! ```text
-//! request ──▶ waiting ──no clients; or in pace and within the window; or below the floor with no queue; or overdue──▶ running
+//! request ──▶ waiting ──no clients; in pace and window; below the floor with no queue; or overdue──▶ running
 //! ```
 
 mod rooms;

@@ -149,6 +149,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("doctor.rs"),
         include_str!("machines.rs"),
         include_str!("members.rs"),
+        include_str!("old_disks.rs"),
         include_str!("security.rs"),
         include_str!("splits.rs"),
         include_str!("../backups/s3_faults.rs"),
