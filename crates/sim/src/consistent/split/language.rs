@@ -320,7 +320,8 @@ async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
     }
     let token = match (step, tx.head(key).await?) {
         (Step::Lease(_, ms), None) => {
-            let (id, mut head) = (tx.new_id(key), tx.new_head(Kind::Set, Bytes::new()));
+            // With an empty body, `RENAME` would look for a collection's body under the id.
+            let (id, mut head) = (tx.new_id(key), tx.new_head(Kind::Set, Bytes::from_static(b"-")));
             (head.id, head.expiry) = (Some(id), Some(tx.expiry_in(ms)));
             tx.put(tx.name(id, &[]), tx.revision().to_be_bytes().to_vec().into());
             tx.put_head(key, &head).await?;

@@ -144,7 +144,7 @@ impl Clients {
     ) -> Result<bool, Violation> {
         Ok(self.readers.end(id, outcome, world)?
             || self.scans.end(id, outcome, world)?
-            || self.renames.end(id, world)
+            || self.renames.end(id, outcome, world)?
             || self.tracker.end(id, outcome, world)
             || self.queues.end(id, outcome, world)?)
     }

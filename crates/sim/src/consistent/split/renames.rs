@@ -1,11 +1,15 @@
 //! A client that moves a lease between its two keys with Redis's `RENAME`. The holders of the lease must not notice.
 
 use torc_core::base::id::RequestId;
+use torc_core::model::outcome::Outcome;
+use torc_redis::{RedisReplies, Reply};
 
 use super::commands::send;
 use super::language::MOVING_LEASE_KEYS;
+use crate::checkers::Violation;
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
+use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 /// Its number in alarms.
@@ -51,12 +55,25 @@ impl Renames {
         world.schedule(at_us, Event::Outside(Alarm::Client(RENAMER, 0)));
     }
 
-    /// False if the request is another client's.
-    pub(super) fn end(&mut self, id: RequestId, world: &mut World) -> bool {
-        let is_own = self.request.take_if(|request| *request == id).is_some();
-        if is_own {
-            self.rest(world);
+    /// False if the request is another client's. Only a faulty disk may keep `RENAME` from reading the lease.
+    pub(super) fn end(
+        &mut self,
+        id: RequestId,
+        outcome: Option<&Outcome>,
+        world: &mut World,
+    ) -> Result<bool, Violation> {
+        if self.request.take_if(|request| *request == id).is_none() {
+            return Ok(false);
         }
-        is_own
+        let of_disks = [FaultKind::FailingReads, FaultKind::FailingSync, FaultKind::BitFlip];
+        if let Some(Outcome::Replies(replies, _)) = outcome
+            && let Some([Reply::Error(error)]) = replies.decode().as_deref()
+            && error.starts_with(b"IOERR")
+            && !of_disks.iter().any(|fault| world.setup.faults.contains(fault))
+        {
+            return Violation::new("outcomes", format!("RENAME is answered with {error:?}"));
+        }
+        self.rest(world);
+        Ok(true)
     }
 }
