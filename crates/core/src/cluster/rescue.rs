@@ -46,7 +46,7 @@ impl Cluster {
         next
     }
 
-    /// Takes the leader's state. The verdict must not depend on this one, which differs from node to node.
+    /// Replaces this state with the leader's. The verdict uses only what diverged states still have in common.
     pub(super) fn reconcile(&mut self, index: u64, after: u64, state: &[u8]) -> Result<Answer, Refusal> {
         let fits = |state: &Self| (state.id, state.partitions) == (self.id, self.partitions) && state.epoch <= after;
         let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_sound());

@@ -63,7 +63,7 @@ impl Raft {
             out.push(Effect::Diverged);
         }
         let previous = append.previous;
-        // What is committed stays, and is in the log of every later leader unless a disk has failed Raft.
+        // What is committed stays, and is in the log of every later leader unless a disk has lost it.
         let fits = previous.index <= self.commit || self.log.has(previous);
         if fits {
             let upto = previous.index + append.entries.len() as u64;
