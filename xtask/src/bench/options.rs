@@ -9,6 +9,7 @@ use super::level::Life;
 use super::run::Pace;
 use super::single::Row;
 use super::size::SizeOptions;
+use super::upkeep::Work;
 use super::ycsb::Mix;
 
 /// Options of the comparison.
@@ -49,6 +50,9 @@ pub struct Options {
     /// The mixes of ycsb [default: all].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(super) mixes: Vec<Mix>,
+    /// The kinds of work in upkeep [default: all].
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(super) works: Vec<Work>,
     /// Commands that a connection sends at once in single, ycsb and shards.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
+use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -20,20 +21,28 @@ use super::connection::Connection;
 use super::load::Generator;
 use super::table::grouped;
 use super::{Bench, Results};
+use crate::children;
 use crate::client::Client;
 use crate::server::{Durability, Kind, Server};
 
-/// Each measures some kinds of work, on a cluster of its own.
-type Measure = fn(&Bench) -> anyhow::Result<Vec<Row>>;
-
-const MEASURES: &[Measure] = &[
-    moves::measure,
-    groups::measure,
-    keys::measure,
-    repair::measure,
-    restore::measure,
-    trim::measure,
-];
+/// Some kinds of work, which are measured on a cluster of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Work {
+    /// A join, a leave and a rebuild.
+    Moves,
+    /// A snapshot transfer and a split.
+    Groups,
+    /// DBSIZE and a listing.
+    Keys,
+    /// A replica that catches up.
+    Repair,
+    /// An import and a restore of an available bucket.
+    Restore,
+    /// The same of a consistent one.
+    ConsistentRestore,
+    /// The sweep after a trim.
+    Trim,
+}
 
 /// The keys of a cluster, before `--scale`.
 const KEYS: u64 = 1_000_000;
@@ -59,6 +68,10 @@ pub struct Row {
     pub seconds: f64,
     /// The rate at which clients loaded the same cluster.
     pub written_per_second: f64,
+    /// The CPU time of all nodes for one of its records.
+    pub cpu_us: f64,
+    /// The same for one of the clients' writes.
+    pub write_cpu_us: f64,
     /// The least ratio of its rate to that one that is aimed at.
     pub aim: f64,
     /// The light client's p99 without the work.
@@ -67,12 +80,25 @@ pub struct Row {
     pub p99_us: f64,
 }
 
-/// Measures every kind of work.
+/// Measures the kinds of work that are asked for.
 pub fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
     results.disks.push(bench.disk()?);
     let upkeep = results.upkeep.insert(Upkeep { rows: Vec::new() });
-    for measure in MEASURES {
-        upkeep.rows.extend(measure(bench)?);
+    let asked = &bench.options.works;
+    for work in if asked.is_empty() {
+        Work::value_variants()
+    } else {
+        asked
+    } {
+        upkeep.rows.extend(match work {
+            Work::Moves => moves::measure(bench),
+            Work::Groups => groups::measure(bench),
+            Work::Keys => keys::measure(bench),
+            Work::Repair => repair::measure(bench),
+            Work::Restore => restore::of_available(bench),
+            Work::ConsistentRestore => restore::of_consistent(bench),
+            Work::Trim => trim::measure(bench),
+        }?);
     }
     Ok(())
 }
@@ -84,6 +110,7 @@ struct Loaded {
     generator: Generator,
     client: Client,
     written_per_second: f64,
+    write_cpu_us: f64,
     quiet_p99_us: f64,
 }
 
@@ -100,9 +127,10 @@ impl Loaded {
             keys: bench.options.scaled(KEYS),
             ..bench.generator.clone()
         };
-        let started = Instant::now();
+        let (started, cpu_us_before) = (Instant::now(), children::cpu_us(&server.pids)?);
         generator.write_beside(&server.addresses, "key:", generator.keys)?;
         let written_per_second = generator.keys as f64 / started.elapsed().as_secs_f64();
+        let write_cpu_us = (children::cpu_us(&server.pids)? - cpu_us_before) / generator.keys as f64;
         let ((), quiet_p99_us) = beside_light_client(&server.addresses[0], || {
             std::thread::sleep(QUIET_TIME);
             Ok(())
@@ -112,6 +140,7 @@ impl Loaded {
             generator,
             client: Client::new(),
             written_per_second,
+            write_cpu_us,
             quiet_p99_us,
         })
     }
@@ -125,12 +154,15 @@ impl Loaded {
         run: impl FnOnce(&mut Self) -> anyhow::Result<u64>,
     ) -> anyhow::Result<Row> {
         let (address, started) = (self.server.addresses[0].clone(), Instant::now());
+        let cpu_us_before = children::cpu_us(&self.server.pids)?;
         let (records, p99_us) = beside_light_client(&address, || run(self))?;
         let row = Row {
             work: work.to_owned(),
             records,
             seconds: started.elapsed().as_secs_f64(),
             written_per_second: self.written_per_second,
+            cpu_us: (children::cpu_us(&self.server.pids)? - cpu_us_before) / records as f64,
+            write_cpu_us: self.write_cpu_us,
             aim,
             quiet_p99_us: self.quiet_p99_us,
             p99_us,
@@ -197,7 +229,7 @@ impl Row {
     fn line(&self) -> String {
         let rate = self.records as f64 / self.seconds;
         format!(
-            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} |",
+            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} | {:.1}, {:.1} |",
             self.work,
             grouped(self.records as f64),
             self.seconds,
@@ -205,6 +237,8 @@ impl Row {
             grouped(self.written_per_second),
             rate / self.written_per_second,
             self.aim,
+            self.cpu_us,
+            self.write_cpu_us,
             self.quiet_p99_us / 1e3,
             self.p99_us / 1e3
         )
@@ -215,7 +249,8 @@ impl Upkeep {
     pub fn append(&self, text: &mut String) {
         text.push_str(
             "\n## Upkeep, three nodes beside 200 requests a second\n\n| work | records | s | records/s | clients \
-             wrote, keys/s | ratio | aim | p99 ms alone, beside it |\n|---|--:|--:|--:|--:|--:|--:|--:|\n",
+             wrote, keys/s | ratio | aim | µs of CPU a record, a write | p99 ms alone, beside it |\n\
+             |---|--:|--:|--:|--:|--:|--:|--:|--:|\n",
         );
         for row in &self.rows {
             let _ = writeln!(text, "{}", row.line());

@@ -1,33 +1,36 @@
-//! A bucket of each mode is exported and imported, and backed up and restored. The copies get new names, so their
-//! records come in another order than they are stored in.
+//! A bucket is exported and imported, and backed up and restored. The copies get new names, so their records come in
+//! another order than they are stored in.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Bench, Loaded, Row};
 use crate::server::Kind;
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    for (kind, mode, settings) in [
-        (Kind::TorcDevThatFails, "available", json!({"conflict": "lww"})),
-        (Kind::TorcDevAsRedis, "consistent", json!({"mode": "consistent"})),
-    ] {
-        let mut cluster = Loaded::new(bench, kind)?;
-        let keys = cluster.generator.keys;
+pub(super) fn of_available(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+    let cluster = Loaded::new(bench, Kind::TorcDevThatFails)?;
+    measure(cluster, "available", &json!({"conflict": "lww"}))
+}
 
-        cluster.server.order("export redis --output export.jsonl")?;
-        let url = format!("http://{}/v1/buckets/imported", cluster.server.http[0]);
-        cluster.client.json("PUT", &url, Some(&settings))?;
-        rows.push(cluster.time(&format!("import, {mode}"), 0.5, |cluster| {
-            cluster.server.order("import imported export.jsonl").map(|()| keys)
-        })?);
+pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+    let cluster = Loaded::new(bench, Kind::TorcDevAsRedis)?;
+    measure(cluster, "consistent", &json!({"mode": "consistent"}))
+}
 
-        cluster.server.order("bucket drop imported --yes")?;
-        cluster.server.order("backup now --rate 0")?;
-        let restore = "restore latest --bucket redis --as restored --yes";
-        rows.push(cluster.time(&format!("restore, {mode}"), 1.0, |cluster| {
-            cluster.server.order(restore).map(|()| keys)
-        })?);
-    }
-    Ok(rows)
+/// `settings` are those of the bucket that is imported into.
+fn measure(mut cluster: Loaded, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
+    let keys = cluster.generator.keys;
+    cluster.server.order("export redis --output export.jsonl")?;
+    cluster.server.order("backup now --rate 0")?;
+
+    let url = format!("http://{}/v1/buckets/imported", cluster.server.http[0]);
+    cluster.client.json("PUT", &url, Some(settings))?;
+    let import = cluster.time(&format!("import, {mode}"), 0.5, |cluster| {
+        cluster.server.order("import imported export.jsonl").map(|()| keys)
+    })?;
+
+    let words = "restore latest --bucket redis --as restored --yes";
+    let restore = cluster.time(&format!("restore, {mode}"), 1.0, |cluster| {
+        cluster.server.order(words).map(|()| keys)
+    })?;
+    Ok(vec![import, restore])
 }
