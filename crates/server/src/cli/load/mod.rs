@@ -34,9 +34,9 @@ use crate::config::home;
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
 
-/// The most rows and bytes that one connection sends at a time. All connections together then stay below a node's limit
-/// on concurrent operations, and a batch stays below its size limit even if every byte of its keys is percent-encoded.
-const BATCH_ROWS: usize = 500;
+/// The most rows and bytes that one connection sends at a time. A client's request may have to wait for so many rows,
+/// and a batch stays below its size limit even if every byte of its keys is percent-encoded.
+const BATCH_ROWS: usize = 100;
 const BATCH_BYTES: usize = 1 << 20;
 /// The overhead that a node counts for each argument in a transaction, rounded up.
 const WORD_BYTES: usize = 32;
