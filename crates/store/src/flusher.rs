@@ -3,25 +3,27 @@
 //! sooner.
 
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use itertools::Itertools;
 use torc_core::model::storage::StoreReply;
 
 use crate::garbage::Collector;
 use crate::health::space_for_merges;
+use crate::memtable::Name;
 use crate::meta;
-use crate::page_cache::Wait;
-use crate::priority::{give_way, yield_if_due};
+use crate::priority::{Stretch, give_way, rest_if_due};
 use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
-use crate::wal::Spot;
+use crate::wal::{Spot, Window};
 
 /// The pause before a failure is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
@@ -37,7 +39,11 @@ const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The pause before each 64 KiB read while searching for a damaged file.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 /// Shorter than any stored record, so it reads as damaged.
-const NO_RECORD: Bytes = Bytes::from_static(&[0]);
+const NO_RECORD: &[u8] = &[0];
+/// A flush reads names in rounds that take about so much memory, each in one pass through the segment.
+const ROUND_BYTES: usize = 4 << 20;
+/// What a name takes in a round beside its stored form.
+const ROUND_NAME_BYTES: usize = 48;
 
 /// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
 /// stays in the WAL.
@@ -67,6 +73,7 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
 
 /// Tries to write tables until they are there; false if the store is being closed.
 fn write_tables(shared: &Shared, part: &Part) -> bool {
+    Stretch::begin();
     let mut is_told = false;
     // Records first, then facts. If the facts fail, the records are not written again.
     let mut left = vec![meta::range().start, Bytes::new()];
@@ -76,8 +83,8 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
         }
         let names = part.names.from(from);
         let of_kind = names.take_while(|(name, _)| meta::is_fact(name) == meta::is_fact(from));
-        let of_kind = of_kind.inspect(|_| yield_if_due());
-        let items = of_kind.map(|(name, place)| Ok((Bytes::copy_from_slice(name), read(shared, part, name, place)?)));
+        let rounds = of_kind.batching(|names| read_round(shared, part, names).transpose());
+        let items = rounds.flatten_ok().inspect(|_| rest_if_due(|| may_rest(shared, part)));
         let Err(error) = shared.tables.flush(items) else {
             left.pop();
             continue;
@@ -90,16 +97,53 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
     true
 }
 
-/// Reads a stored form from the WAL. A record that is lost there goes into the table as a damaged one, which the other
-/// replicas repair.
-fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
-    part.segment.read(place, Wait::Always).or_else(|error| {
-        let path = shared.log.path(part.segment.number);
-        match shared.tables.read_errors.note(&path, error) {
-            error if error.kind() == ErrorKind::InvalidData && !meta::is_fact(name) => Ok(Some(NO_RECORD)),
-            error => Err(error),
-        }
-    })
+/// A flush is in no hurry while no other waits, and the next segment is less than half as full.
+fn may_rest(shared: &Shared, part: &Part) -> bool {
+    if !shared.tables.are_rests_allowed() || shared.queue.is_closed() {
+        return false;
+    }
+    let unflushed = lock(&shared.unflushed);
+    let is_far_behind = |next: &Arc<Part>| 2 * next.names.bytes < part.names.bytes;
+    unflushed.parts.len() <= 2 && unflushed.parts.back().is_some_and(is_far_behind)
+}
+
+/// Reads the stored forms of the next names from the WAL, in the order in which they lie there; `None` if there are no
+/// more. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
+fn read_round<'a, I: Iterator<Item = (&'a Name, Spot)>>(
+    shared: &Shared,
+    part: &Part,
+    names: &mut I,
+) -> io::Result<Option<impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, I>>> {
+    let (mut round, mut places, mut bytes) = (Vec::new(), Vec::new(), 0);
+    while bytes < ROUND_BYTES
+        && let Some((name, place)) = names.next()
+    {
+        places.push((place, round.len()));
+        round.push((name, 0..0));
+        bytes += ROUND_NAME_BYTES + place.bytes as usize;
+    }
+    places.sort_unstable_by_key(|(place, _)| place.at);
+    let (mut window, mut all) = (Window::default(), Vec::with_capacity(bytes));
+    for (at, &(place, number)) in places.iter().enumerate() {
+        rest_if_due(|| may_rest(shared, part));
+        let ((name, within), later) = (&mut round[number], places[at + 1..].iter().map(|(place, _)| *place));
+        let stored = window.read(&part.segment, place, later).or_else(|error| {
+            let path = shared.log.path(part.segment.number);
+            match shared.tables.read_errors.note(&path, error) {
+                error if error.kind() == ErrorKind::InvalidData && !meta::is_fact(name) => Ok(Some(NO_RECORD)),
+                error => Err(error),
+            }
+        })?;
+        let start = all.len();
+        all.extend_from_slice(stored.unwrap_or_default());
+        *within = start..all.len();
+    }
+    let all = Bytes::from(all);
+    let item = move |(name, within): (&Name, Range<usize>)| {
+        let stored = (!within.is_empty()).then(|| all.slice(within));
+        (Bytes::copy_from_slice(name), stored)
+    };
+    Ok((!round.is_empty()).then(|| round.into_iter().map(item)))
 }
 
 /// Merges tables that are due, until there will be no more flushes.
@@ -138,6 +182,7 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
 }
 
 fn merge_due(shared: &Shared) -> io::Result<()> {
+    Stretch::begin();
     while !shared.queue.is_closed() {
         shared.tables.fit_indexes();
         shared.tables.fit_into(space_for_merges(shared));
@@ -174,4 +219,69 @@ fn find_damage(shared: &Shared) -> bool {
     let corrupt = Scrubber::default().first_corruption(&shared.tables, must_stop);
     shared.tables.add_corruption(corrupt.clone());
     !corrupt.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::BucketId;
+    use torc_core::model::key::RecordKey;
+
+    use super::*;
+    use crate::memtable::Memtable;
+    use crate::page_cache::Wait;
+    use crate::shared::tests::new_log;
+    use crate::wal::Position;
+
+    fn name(number: u64) -> Bytes {
+        RecordKey::new(BucketId(2), number, b"k", b"").to_bytes()
+    }
+
+    /// The names lie in the log in another order than their own, and every seventh is removed.
+    #[test]
+    fn a_flush_of_several_rounds_gives_each_name_its_own_stored_form() {
+        const NAMES: u64 = 10_007;
+        let (_dir, shared, mut writer) = new_log();
+        let stored = |number: u64| (!number.is_multiple_of(7)).then(|| number.to_le_bytes().repeat(150));
+        let written = writer.write_now(|batch| {
+            for number in (0..NAMES).map(|at| at * 4_001 % NAMES) {
+                match stored(number) {
+                    Some(stored) => batch.store(&name(number), |into| into.extend(stored)),
+                    None => batch.remove(&name(number)),
+                };
+            }
+        });
+        written.expect("written");
+        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
+        assert!(write_tables(&shared, &part));
+        for number in 0..NAMES {
+            let found = shared.tables.get(&name(number), Wait::Always);
+            assert_eq!(found, Ok(stored(number).map(Bytes::from)), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_flush_rests_only_beside_clients_and_while_the_writer_is_far_from_the_next_one() {
+        let (_dir, shared, _writer) = new_log();
+        let begin = |names: u64| {
+            let (segment, at) = (shared.log.newest(), Position::default());
+            let mut part = Part {
+                segment,
+                names: Memtable::default(),
+            };
+            (0..names).for_each(|number| part.names.insert(&name(number), Spot { at, bytes: 1 }));
+            lock(&shared.unflushed).begin(part);
+        };
+        lock(&shared.unflushed).parts.clear();
+        begin(100);
+        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
+        begin(49);
+        assert!(!may_rest(&shared, &part), "without clients");
+        shared.tables.allow_rests(true);
+        assert!(may_rest(&shared, &part));
+        lock(&shared.unflushed).parts.pop_back();
+        begin(50);
+        assert!(!may_rest(&shared, &part), "the next segment is half as full");
+        begin(0);
+        assert!(!may_rest(&shared, &part), "another one waits");
+    }
 }

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crate::health::space_for_merges;
+use crate::priority::Stretch;
 use crate::shared::{Shared, lock};
 use crate::tables::{Garbage, Kind, TOMBSTONE_BYTES};
 
@@ -82,10 +83,11 @@ impl Collector {
             }
             flush_log(shared);
         }
+        let stretch = Stretch::begin();
         let done = match compact_range(shared) {
             Ok(true) => {
                 self.is_merging_ranges = true;
-                self.look_at = Instant::now() + begun.elapsed();
+                self.look_at = Instant::now() + stretch.worked();
                 return Ok(());
             }
             // The range gave way to commits. It is tried again once the merges that are due have run.
@@ -106,7 +108,7 @@ impl Collector {
         } else {
             IN_VAIN_PAUSE_FACTOR
         };
-        self.look_at = Instant::now() + (factor * begun.elapsed()).max(PAUSE_MIN);
+        self.look_at = Instant::now() + (factor * stretch.worked()).max(PAUSE_MIN);
         self.calm_at = self.look_at;
         done.map(drop)
     }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::causality::codec;
+use torc_core::model::hashes::{HashRange, PageHasher};
 use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
 use torc_core::model::summary::{Summarize, Summarizer};
@@ -17,6 +18,7 @@ use crate::priority::yield_if_due;
 use crate::shared::{Shared, lock};
 use crate::tables::Entry;
 use crate::unflushed::Found;
+use crate::wal::Window;
 
 /// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
 /// page ends early.
@@ -84,9 +86,13 @@ impl Scan {
         }
     }
 
+    pub(crate) fn forwards(range: &Range, records_max: u32, shared: &Shared) -> Self {
+        Self::new(range.clone(), Direction::Forwards, records_max as usize, shared)
+    }
+
     /// Lends each name and what is stored under it, in order, until `visit` answers false. `None` is a tombstone.
     pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
-        let (mut in_log, mut buffer) = (self.in_log.iter().peekable(), Vec::new());
+        let (mut in_log, mut window) = (&self.in_log[..], Window::default());
         loop {
             // An error of the tables comes before any later name of the log, so no page has a hole.
             let entry = self.in_tables.next().transpose()?;
@@ -94,8 +100,12 @@ impl Scan {
                 let later = entry.as_ref().map(|(later, _)| &later[..]);
                 later.is_none_or(|later| self.direction.order(name, later).is_lt())
             };
-            while let Some((name, found)) = in_log.next_if(|(name, _)| is_earlier(name)) {
-                if !visit(name, found.read_into(&mut buffer)?) {
+            while let [(name, found), later @ ..] = in_log
+                && is_earlier(name)
+            {
+                in_log = later;
+                let later = later.iter().map(|(_, found)| found.place);
+                if !visit(name, found.read_through(&mut window, later)?) {
                     return Ok(());
                 }
             }
@@ -117,6 +127,32 @@ impl Scan {
             }
         })?;
         Ok(page)
+    }
+
+    /// The same for background work. Its records share one allocation, since none is kept for long. It passes all
+    /// tombstones again and again, and nobody waits for it, so those are not counted.
+    pub(crate) fn background_page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
+        let (mut page, mut places, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
+        page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
+            let Some(key) = RecordKey::from_bytes(name) else { return };
+            places.push((key, all.len()..all.len() + stored.len()));
+            all.extend_from_slice(stored);
+        })?;
+        let all = Bytes::from(all);
+        for (key, place) in places {
+            match codec::read(&all.slice(place)) {
+                Ok(record) => page.records.push((key, record.into())),
+                Err(_) => page.damaged.push(key),
+            }
+        }
+        Ok(page)
+    }
+
+    /// Reads a page for background work, and keeps its hashes.
+    pub(crate) fn hashes(self, ask: &HashRange) -> Result<ScanPage, StoreError> {
+        let (mut hasher, uncounted) = (PageHasher::new(ask), AtomicU64::new(0));
+        let next = self.visit_page(ask.bytes_max, &uncounted, |name, stored| hasher.add(name, stored))?;
+        Ok(hasher.finish(next))
     }
 
     /// Reads a page, and keeps only its summary.
@@ -184,7 +220,8 @@ mod tests {
     use torc_core::base::time::{Hlc, Wall};
     use torc_core::model::bucket::StorageClass;
     use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
-    use torc_core::model::storage::StoreReply;
+    use torc_core::model::hashes::fingerprint;
+    use torc_core::model::storage::{StoreOp, StoreReply};
     use torc_core::model::summary::Detail;
 
     use super::*;
@@ -257,6 +294,44 @@ mod tests {
             true
         });
         assert_eq!((read, shown), (Ok(()), vec![Bytes::from("old"); 2]));
+    }
+
+    /// The record 3 has a clock that reading repairs, and the record 4 is damaged.
+    #[test]
+    fn hashes_are_those_of_the_records_as_read_and_only_the_records_that_another_node_lacks_come_along() {
+        let (_dir, shared, mut writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let stored = |number: u64| {
+            let mut record = LwwRecord {
+                payload: Payload::Value(Value::plain(vec![7; 10 + number as usize].into())),
+                ..LwwRecord::default()
+            };
+            record.timestamp.hlc = Hlc(if number == 3 { u64::MAX } else { 1 });
+            let mut stored = codec::encode(&Record::Lww(record));
+            *stored.iter_mut().nth_back(5).expect("a value") ^= u8::from(number == 4);
+            stored
+        };
+        let written = writer.write_now(|batch| {
+            (0..9).for_each(|number| _ = batch.store(key(number).as_bytes(), |into| into.extend(stored(number))));
+        });
+        written.expect("written");
+        let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+        let ask = HashRange::new(Range { bucket, start, end }, StorageClass::Disk, (6, usize::MAX));
+        let scan = || Scan::forwards(&ask.range, ask.records_max, &shared);
+        let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
+        assert_eq!(scan().background_page(usize::MAX).as_ref(), Ok(&page));
+
+        let hashed = scan().hashes(&ask).expect("readable");
+        let hash = |(key, record): &(RecordKey, Arc<Record>)| (key.clone(), codec::record_hash(key, record));
+        assert_eq!(hashed.hashes, page.records.iter().map(hash).collect_vec());
+        assert_eq!((hashed.records.len(), &hashed.damaged), (0, &vec![key(4)]));
+        assert_eq!(hashed.next, Some(key(6).to_bytes()));
+
+        let held = hashed.hashes[..3].iter().map(|(_, hash)| fingerprint(*hash));
+        let StoreOp::HashRange(beyond) = ask.clone().and_records_beyond(held.collect()) else {
+            panic!("the records must be hashed")
+        };
+        assert_eq!(scan().hashes(&beyond).expect("readable").records, page.records[3..]);
     }
 
     /// Of 300 names, the tables hold every second and the log every third. The log removes every fifth.

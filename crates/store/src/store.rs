@@ -2,7 +2,7 @@
 //! [`Completions`] if a commit must become durable first.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
@@ -180,6 +180,7 @@ impl Store {
         let is_in_memory = match &op {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Memory,
             StoreOp::Summarize(ask) => ask.class == StorageClass::Memory,
+            StoreOp::HashRange(ask) => ask.class == StorageClass::Memory,
             _ => false,
         };
         if self.shared.is_out_of_service() && !is_in_memory {
@@ -206,13 +207,15 @@ impl Store {
                 self.scan(token, range, direction, records_max, bytes_max, is_background)
             }
             StoreOp::Summarize(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
+            StoreOp::HashRange(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
+            StoreOp::HashRange(ask) => {
+                let scan = Scan::forwards(&ask.range, ask.records_max, &self.shared);
+                let read = move |_: &Shared| scan.hashes(&ask).map(StoreReply::Page);
+                self.shared.background.push(token, read);
+                None
+            }
             StoreOp::Summarize(ask) => {
-                let scan = Scan::new(
-                    ask.range.clone(),
-                    Direction::Forwards,
-                    ask.records_max as usize,
-                    &self.shared,
-                );
+                let scan = Scan::forwards(&ask.range, ask.records_max, &self.shared);
                 self.shared.reader.push(token, move |shared| {
                     scan.summary(&ask, &shared.tombstones_passed).map(StoreReply::Page)
                 });
@@ -294,6 +297,12 @@ impl Store {
             out_of_service: self.shared.is_out_of_service(),
             ..*lock(&self.shared.stats)
         }
+    }
+
+    /// While the node has clients, flushes and merges that are in no hurry take rests.
+    pub fn set_has_clients(&self, has_clients: bool) {
+        let is_space_short = self.shared.is_space_short.load(Relaxed);
+        self.shared.tables.allow_rests(has_clients && !is_space_short);
     }
 
     /// The faults in force, to be changed.
@@ -386,19 +395,13 @@ impl Store {
             }
         }
         let scan = Scan::new(range, direction, records_max as usize, &self.shared);
-        let read = move |shared: &Shared| {
-            // Background work passes all tombstones again and again, and nobody waits for it.
-            let uncounted = AtomicU64::new(0);
-            let passed = if is_background {
-                &uncounted
-            } else {
-                &shared.tombstones_passed
-            };
-            scan.page(bytes_max, passed).map(StoreReply::Page)
-        };
-        let Shared { background, reader, .. } = &*self.shared;
-        let readers = if is_background { background } else { reader };
-        readers.push(token, read);
+        if is_background {
+            let read = move |_: &Shared| scan.background_page(bytes_max).map(StoreReply::Page);
+            self.shared.background.push(token, read);
+        } else {
+            let read = move |shared: &Shared| scan.page(bytes_max, &shared.tombstones_passed).map(StoreReply::Page);
+            self.shared.reader.push(token, read);
+        }
         None
     }
 

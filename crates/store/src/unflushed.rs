@@ -15,7 +15,7 @@ use torc_core::model::storage::{Direction, Range, StoreError};
 use crate::memtable::{Memtable, Name};
 use crate::page_cache::Wait;
 use crate::scan::is_within;
-use crate::wal::{Segment, Spot};
+use crate::wal::{Segment, Spot, Window};
 
 /// The names of one segment.
 #[derive(Debug)]
@@ -43,11 +43,14 @@ impl Found {
         read.map_err(|error| self.unreadable(&error))
     }
 
-    /// The same into a buffer that is used again.
-    pub(crate) fn read_into<'a>(&self, buffer: &'a mut Vec<u8>) -> Result<Option<&'a [u8]>, StoreError> {
-        let read = self.segment.read_into(self.place, buffer, Wait::Always);
-        read.map_err(|error| self.unreadable(&error))?;
-        Ok((!self.place.is_removal()).then_some(&buffer[..]))
+    /// The same as one of many. `later` are the places that will be asked for next.
+    pub(crate) fn read_through<'a>(
+        &self,
+        window: &'a mut Window,
+        later: impl Iterator<Item = Spot>,
+    ) -> Result<Option<&'a [u8]>, StoreError> {
+        let read = window.read(&self.segment, self.place, later);
+        read.map_err(|error| self.unreadable(&error))
     }
 
     fn unreadable(&self, error: &io::Error) -> StoreError {

@@ -14,9 +14,9 @@ use crate::available::tombstone_gc::Copies;
 use crate::base::id::{Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::model::causality::codec::record_hash;
+use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
-use crate::model::storage::{Direction, DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreReply};
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
 use crate::site::background::{TRANSFERS_FLOOR, microseconds_at, page_at};
@@ -27,6 +27,8 @@ const PAGE_RECORDS_MAX: u32 = 250;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// The least that a page with a successor costs: it may be short because the store has passed many tombstones.
 const PAGE_COST_BYTES_MIN: u64 = 16 << 10;
+/// Removing a record costs its weight divided by this.
+const REMOVAL_PARTS: u64 = 2;
 /// Most pages whose removal is not durable yet.
 const REMOVING_MAX: usize = 8;
 /// How soon to check whether a page is removed, in milliseconds.
@@ -121,16 +123,9 @@ impl Cleanup {
         }
         let whole = site.routing.partitions().range(place);
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
-        let (records_max, bytes_max) = page_at(self.rate(site), PAGE_RECORDS_MAX, PAGE_BYTES_MAX);
-        let scan = StoreOp::Scan {
-            range: Range { start, ..whole },
-            direction: Direction::Forwards,
-            class: site.class_of(place.1),
-            records_max,
-            bytes_max,
-            is_background: true,
-        };
-        self.reading = Some((place, site.ask_store(scan)));
+        let size = page_at(self.rate(site), PAGE_RECORDS_MAX, PAGE_BYTES_MAX);
+        let page = HashRange::new(Range { start, ..whole }, site.class_of(place.1), size);
+        self.reading = Some((place, site.ask_store(page.into())));
     }
 
     /// Handles a store reply, or returns it if it is not for cleanup.
@@ -167,18 +162,19 @@ impl Cleanup {
         };
         self.charge(place, &page, site);
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
-        let records = page.records.iter().filter(|entry| is_old(&entry.0));
+        let records = page.hashes.into_iter().filter(|entry| is_old(&entry.0));
         // What is damaged has no hash, and goes only with everything else.
         let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
-        let old: Vec<_> = records
-            .map(|(key, record)| (key.clone(), record_hash(key, record)))
-            .chain(damaged.map(|key| (key.clone(), 0)))
-            .collect();
+        let old = Vec::from_iter(records.chain(damaged.map(|key| (key.clone(), 0))));
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
             self.removing.push_back(old[0].0.clone());
             site.stats.quarantined_records += old.len() as u64;
-            copies.gc(old, site);
+            if extent == Extent::Everything && page.damaged.is_empty() {
+                copies.clear_out(old, site);
+            } else {
+                copies.gc(old, site);
+            }
         }
         self.next = page.next;
         if self.next.is_some() {
@@ -198,15 +194,15 @@ impl Cleanup {
         let whole = partitions.range(place);
         let (start, end) = (self.next.as_ref(), page.next.as_deref().or(whole.end.as_deref()));
         let share = share_between(place.1, start.unwrap_or(&whole.start), end, partitions);
-        if !page.records.is_empty() {
-            self.density.note(place.1, page.records.len(), share);
+        if !page.hashes.is_empty() {
+            self.density.note(place.1, page.hashes.len(), share);
         }
         self.scanned += share;
         // A node with old records serves nobody until they are gone.
         if !site.is_unsettled {
-            let bytes: u64 = page.records.iter().map(|entry| entry.1.weight() as u64).sum();
+            let bytes = page.hashed_weight / REMOVAL_PARTS;
             let cost = bytes.max(page.next.as_ref().map_or(0, |_| PAGE_COST_BYTES_MIN));
-            if let Some(record_bytes) = bytes.checked_div(page.records.len() as u64) {
+            if let Some(record_bytes) = bytes.checked_div(page.hashes.len() as u64) {
                 self.bytes_left = record_bytes.saturating_mul(self.records_left());
             }
             self.due = Time(site.now.time.0 + microseconds_at(self.rate(site), cost));
@@ -228,12 +224,9 @@ impl Cleanup {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
-    use crate::model::causality::{LwwRecord, Payload, Record, Value};
     use crate::site::tests::alone;
 
     /// An unreadable page must not be retried in the same step, nor in every later one.
@@ -268,12 +261,9 @@ mod tests {
         }
         let place = (PartitionId(0), BucketId(1));
         let key = site.routing.partitions().head(place).with_sort_key(b"s");
-        let record = Arc::new(Record::Lww(LwwRecord {
-            payload: Payload::Value(Value::plain(vec![0; 4 << 10].into())),
-            ..LwwRecord::default()
-        }));
         let page = ScanPage {
-            records: vec![(key.clone(), record); 16],
+            hashes: vec![(key.clone(), 1); 16],
+            hashed_weight: 16 * REMOVAL_PARTS * (4 << 10),
             next: Some(key.to_bytes()),
             ..ScanPage::default()
         };
@@ -298,10 +288,8 @@ mod tests {
             assert!(!cleanup.is_clear(place));
             cleanup.go_on(|_| false, &mut site);
             let (_, token) = cleanup.reading.expect("a page is read");
-            let record = (key.clone(), Arc::new(Record::Lww(LwwRecord::default())));
-            let records = if is_there { vec![record] } else { Vec::new() };
             let page = StoreReply::Page(ScanPage {
-                records,
+                hashes: Vec::from_iter(is_there.then(|| (key.clone(), 1))),
                 ..ScanPage::default()
             });
             cleanup.on_stored(token, page, &mut NoCopies, &mut site);

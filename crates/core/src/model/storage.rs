@@ -10,6 +10,7 @@ use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::Record;
+use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
 use crate::model::summary::{Summarize, Summary};
 
@@ -55,10 +56,13 @@ pub enum StoreOp {
         /// Stop after this many payload bytes (at least one record is given).
         bytes_max: usize,
         /// It is one of many, and nobody waits for it alone: it may take long, and must not hold up anything else.
+        /// Its records may share their memory, so none is kept for long.
         is_background: bool,
     },
     /// A scan whose page is reduced to its summary.
     Summarize(Box<Summarize>),
+    /// A scan whose page has the hashes of its records.
+    HashRange(Box<HashRange>),
     /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied
     /// and become durable in the order in which they were asked for.
     Commit {
@@ -296,7 +300,7 @@ pub struct PeerMemory {
 pub enum StoreReply {
     /// To `Get`.
     Record(Option<Arc<Record>>),
-    /// To `Scan` and `Summarize`.
+    /// To `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
     /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
@@ -321,6 +325,10 @@ pub struct ScanPage {
     pub next: Option<Bytes>,
     /// Only in the answer to [`StoreOp::Summarize`].
     pub summary: Option<Box<Summary>>,
+    /// Only in the answer to [`StoreOp::HashRange`]: of all records that are not damaged, in order.
+    pub hashes: Vec<(RecordKey, u128)>,
+    /// About the weight of those records.
+    pub hashed_weight: u64,
 }
 
 /// Which writes the free disk space allows. The core does the refusing.

@@ -1,7 +1,6 @@
 //! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled
 //! from the others, and counts for reads again once it is complete.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
@@ -15,7 +14,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{BootState, Corruption, Range, ReplicaState, StoreError, StoreReply};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
-use crate::recovery::rebuild::{ask_page, fingerprint};
+use crate::recovery::rebuild::first_page;
 use crate::recovery::scrub;
 use crate::site::damage::Repaired;
 use crate::site::local::Origin;
@@ -26,8 +25,6 @@ pub(super) struct Giving {
     to: NodeId,
     op: OpId,
     range: Range,
-    /// Fingerprints of what it has there.
-    held: BTreeSet<u64>,
     /// The local replica was incomplete when it was read.
     is_partial: bool,
 }
@@ -39,7 +36,7 @@ impl Node {
             op,
             epoch,
             range,
-            held,
+            mut held,
             bytes_per_second,
         } = pull;
         let partitions = self.site.routing.partitions();
@@ -56,10 +53,11 @@ impl Node {
         }
         let own_rate = self.site.background.transfers.share();
         let rate = bytes_per_second.map_or(own_rate, |rate| rate.min(own_rate));
-        let token = ask_page(range.clone(), rate, &mut self.site);
+        held.truncate(PULL_RECORDS_MAX as usize);
+        let page = first_page(range.clone(), rate, &self.site);
+        let token = self.site.ask_store(page.and_records_beyond(held));
         let giving = Giving {
             to: from,
-            held: held.into_iter().take(PULL_RECORDS_MAX as usize).collect(),
             op,
             is_partial: !self.is_complete(&range),
             range,
@@ -90,8 +88,6 @@ impl Node {
         let mut page = page.unwrap_or_default();
         self.local_replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.note_damage(key));
-        page.records
-            .retain(|(key, record)| giving.held.is_empty() || !giving.held.contains(&fingerprint(key, record)));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
         let place = self.site.routing.partitions().touched(&giving.range);
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));

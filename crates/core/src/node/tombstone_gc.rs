@@ -41,6 +41,10 @@ impl Copies for Held<'_> {
         site.note_collected(&records);
         self.local_replica.gc(records, site);
     }
+
+    fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        self.local_replica.clear_out(records, site);
+    }
 }
 
 impl Node {

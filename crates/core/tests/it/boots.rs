@@ -6,9 +6,10 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::BootState;
 use torc_core::protocol::effect::Input;
+use torc_core::protocol::work::Work;
 use torc_core::recovery::rebuild::Shortfall;
 
-use crate::cluster::{Cluster, DEFAULT, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, put};
 
 const W_ALL: Options = Options {
     read: None,
@@ -131,6 +132,31 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     // It stays ready when another node stops within its first ten seconds, or a load balancer would have no node left.
     cluster.cut(b);
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
+}
+
+/// Where a node has held records before, each look passes their tombstones.
+#[test]
+fn a_rebuild_looks_only_once_at_a_range_in_which_it_has_nothing() {
+    let hashed_pages = |keys: usize| {
+        let mut cluster = Cluster::with_partitions(2, 16);
+        let [a, b] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
+        for key in 0..keys {
+            cluster.ask(a, put(DEFAULT, &key.to_string(), "v", None, W_ALL));
+        }
+        cluster.cut(b);
+        cluster.disks.get_mut(&b).expect("a disk").records.clear();
+        cluster.restart(b, BootState::default());
+        [a, b]
+            .into_iter()
+            .for_each(|node| cluster.control(node, Work::AntiEntropy, PAUSE));
+        cluster.hashed_pages = 0;
+        cluster.repair();
+        cluster.run_for_ms(10_000);
+        assert!(cluster.nodes[&b].rebuilding().is_empty());
+        assert_eq!(cluster.disks[&b].records.len(), keys);
+        cluster.hashed_pages
+    };
+    assert_eq!(hashed_pages(10_000), hashed_pages(1));
 }
 
 /// What a rebuild fetches is merged with what is on the disk. If that can't be read, the record must not be skipped and

@@ -73,6 +73,8 @@ pub struct Cluster {
     /// How often one replica listed its records to another, and how many.
     pub listings: usize,
     pub named: usize,
+    /// How many pages the stores have hashed.
+    pub hashed_pages: usize,
     /// Anti-entropy messages are lost.
     pub loses_comparisons: bool,
     /// The anti-entropy requests of these are lost.
@@ -143,6 +145,7 @@ impl Cluster {
             wire: VecDeque::new(),
             listings: 0,
             named: 0,
+            hashed_pages: 0,
             loses_comparisons: false,
             unheard: Vec::new(),
             uninformed: Vec::new(),
@@ -484,6 +487,10 @@ impl Cluster {
             StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
             StoreOp::Summarize(ask) => ask.reduce(self.store(id, ask.scan())),
+            StoreOp::HashRange(ask) => {
+                self.hashed_pages += 1;
+                ask.reduce(self.store(id, ask.scan()))
+            }
             StoreOp::Scan { .. } if !disk.corrupt.is_empty() => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Scan {

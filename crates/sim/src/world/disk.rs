@@ -174,6 +174,7 @@ impl Disk {
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
             | StoreOp::Summarize(_)
+            | StoreOp::HashRange(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {

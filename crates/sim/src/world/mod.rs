@@ -439,6 +439,7 @@ impl World {
                         StoreOp::Get { .. }
                         | StoreOp::Scan { .. }
                         | StoreOp::Summarize(_)
+                        | StoreOp::HashRange(_)
                         | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }

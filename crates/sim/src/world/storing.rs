@@ -23,6 +23,7 @@ impl World {
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
             | StoreOp::Summarize(_)
+            | StoreOp::HashRange(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
@@ -62,6 +63,7 @@ impl World {
         let is_of_disk = match op {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Disk,
             StoreOp::Summarize(ask) => ask.class == StorageClass::Disk,
+            StoreOp::HashRange(ask) => ask.class == StorageClass::Disk,
             StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
             StoreOp::Discard(_) | StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => false,
         };
@@ -128,6 +130,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         | StoreOp::Get { .. }
         | StoreOp::Scan { .. }
         | StoreOp::Summarize(_)
+        | StoreOp::HashRange(_)
         | StoreOp::ReadLog { .. }
         | StoreOp::Scrub { .. }
         | StoreOp::Discard(_) => Vec::new(),

@@ -1,4 +1,5 @@
-//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps, so a merge also yields here.
+//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps, so a merge also yields or rests
+//! here.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 
-use crate::priority::yield_if_due;
+use crate::priority::rest_if_due;
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -20,6 +21,10 @@ pub(super) struct Brake {
     pub may_wait: Arc<AtomicBool>,
     /// So many runs are unmerged that commits wait.
     pub is_behind: Arc<AtomicBool>,
+    /// The node has clients, and enough disk space.
+    pub are_rests_allowed: Arc<AtomicBool>,
+    /// So many runs are unmerged that merges take no rests.
+    pub must_hurry: Arc<AtomicBool>,
 }
 
 impl Brake {
@@ -42,7 +47,7 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        yield_if_due();
+        rest_if_due(|| self.are_rests_allowed.load(Relaxed) && !self.must_hurry.load(Relaxed));
         if self.is_on() {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }

@@ -251,6 +251,15 @@ impl Tables {
         are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
+    /// Flushes and merges that are in no hurry may rest from now on, or may not.
+    pub(crate) fn allow_rests(&self, are_allowed: bool) {
+        self.records.brake.are_rests_allowed.store(are_allowed, Relaxed);
+    }
+
+    pub(crate) fn are_rests_allowed(&self) -> bool {
+        self.records.brake.are_rests_allowed.load(Relaxed)
+    }
+
     /// True if there is no space for more tables before some are merged.
     pub(crate) fn are_full(&self) -> bool {
         self.records.read().unmerged >= UNMERGED_RUNS_MAX

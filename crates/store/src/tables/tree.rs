@@ -36,6 +36,8 @@ use crate::shared::lock;
 
 /// Values from here on are kept outside the tables, so that compactions don't copy them.
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
+/// With more unmerged runs, merges take no rests.
+const RESTING_RUNS_MAX: usize = 6;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
@@ -179,6 +181,7 @@ impl Tree {
         );
         lock(&self.links).follow(now.tables());
         self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
+        self.brake.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         self.changes.fetch_add(1, Release);
         drop(alone);

@@ -12,6 +12,7 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 mod verify;
+mod window;
 mod writer;
 
 use std::collections::VecDeque;
@@ -27,6 +28,7 @@ use bytes::Bytes;
 pub(crate) use format::{Batch, Position, Salt, Spot};
 pub(crate) use queue::Queue;
 pub(crate) use recovery::recover;
+pub(crate) use window::Window;
 pub(crate) use writer::Writer;
 
 use crate::directory::open;
@@ -79,7 +81,7 @@ impl Segment {
     }
 
     /// The same into a buffer, which is empty afterwards if the name was removed.
-    pub(crate) fn read_into(&self, place: Spot, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
+    fn read_into(&self, place: Spot, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         stored.resize(place.bytes as usize, 0);
         page_cache::read_at(&self.file, stored, place.at.offset(), wait).inspect_err(|error| {

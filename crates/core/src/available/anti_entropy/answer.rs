@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use crate::available::anti_entropy::descent::own_digest;
 use crate::base::id::{NodeId, OpId, Token};
 use crate::base::mutants::{Mutant, active};
-use crate::model::causality::codec::record_hash;
+use crate::model::hashes::{HashRange, fingerprint};
 use crate::model::key::RecordKey;
-use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
+use crate::model::storage::{Range, ScanPage};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{Message, Refusal};
 use crate::site::Site;
@@ -75,7 +75,8 @@ impl Answers {
             return site.refuse(node, Some(op), 0, Refusal::Busy);
         }
         entries.sort_unstable();
-        let token = ask_page(range, group, site);
+        let held = entries.iter().map(|(_, hash)| fingerprint(*hash)).collect();
+        let token = site.ask_store(first_page(range, group).and_records_beyond(held));
         self.reading.insert(token, Asked { node, op, entries });
     }
 
@@ -107,22 +108,11 @@ impl Answers {
         let is_covered = |key: &RecordKey| page.next.as_ref().is_none_or(|next| key.as_bytes() < &next[..]);
         // A damaged record is repaired from all replicas, never from just one.
         let is_compared = |entry: &(RecordKey, u128)| is_covered(&entry.0) && !page.damaged.contains(&entry.0);
-        let mut theirs = asked.entries.into_iter().filter(is_compared).peekable();
-        let (mut records, mut missing) = (Vec::new(), Vec::new());
-        for (key, record) in page.records {
-            while let Some((lacked, _)) = theirs.next_if(|entry| entry.0 < key) {
-                missing.push(lacked);
-            }
-            let known = theirs.next_if(|entry| entry.0 == key).map(|entry| entry.1);
-            if active(Mutant::AbsentIsNotSent) && known.is_none() {
-                continue;
-            }
-            if known.is_none_or(|hash| hash != record_hash(&key, &record)) {
-                records.push((key, record));
-            }
-        }
-        missing.extend(theirs.map(|entry| entry.0));
+        let is_lacking = |entry: &&(RecordKey, u128)| is_compared(entry) && !has_name(&page.hashes, &entry.0);
+        let mut missing = Vec::from_iter(asked.entries.iter().filter(is_lacking).map(|entry| entry.0.clone()));
+        let mut records = page.records;
         if active(Mutant::AbsentIsNotSent) {
+            records.retain(|(key, _)| has_name(&asked.entries, key));
             missing.clear();
         }
         let reply = AntiEntropyMessage::Records {
@@ -136,14 +126,11 @@ impl Answers {
     }
 }
 
-/// Reads the first page of a range, as both sides of a listing do.
-pub(super) fn ask_page(range: Range, group: TreeSet, site: &mut Site) -> Token {
-    site.ask_store(StoreOp::Scan {
-        range,
-        direction: Direction::Forwards,
-        class: group.class,
-        records_max: LISTED_RECORDS_MAX,
-        bytes_max: LISTED_BYTES_MAX,
-        is_background: true,
-    })
+fn has_name(sorted: &[(RecordKey, u128)], key: &RecordKey) -> bool {
+    sorted.binary_search_by(|entry| entry.0.cmp(key)).is_ok()
+}
+
+/// The first page of a range, which both sides of a listing read.
+pub(super) fn first_page(range: Range, group: TreeSet) -> HashRange {
+    HashRange::new(range, group.class, (LISTED_RECORDS_MAX, LISTED_BYTES_MAX))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::available::anti_entropy::answer::ask_page;
+use crate::available::anti_entropy::answer::first_page;
 use crate::available::anti_entropy::descent::Run;
 use crate::available::anti_entropy::flow::{ANSWER_MS, Flow, Records, bytes_of};
 use crate::base::id::{OpId, Token};
@@ -104,7 +104,7 @@ impl Listing {
             return false;
         };
         self.page = Some(Page {
-            stage: Stage::Reading(ask_page(range.clone(), self.group, site)),
+            stage: Stage::Reading(site.ask_store(first_page(range.clone(), self.group).scan())),
             range,
             session: site.peers.session_of(flow.peer),
             charged_us: flow.begin_page(site),

@@ -16,7 +16,8 @@ use crate::available::anti_entropy::replay;
 use crate::base::id::{BucketId, NodeId, OpId, PartitionId, Token};
 use crate::base::random::Random;
 use crate::base::time::Time;
-use crate::model::storage::{Direction, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::hashes::HashRange;
+use crate::model::storage::{ScanPage, StoreError, StoreReply};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::Message;
 use crate::protocol::work::Work;
@@ -33,7 +34,7 @@ const UP_MS: u64 = 1_000;
 const FAR_BEHIND_NAMES: usize = 2_048;
 /// Partitions whose roots go into one message.
 const ROOTS_MAX: usize = 512;
-/// Records of a page that is read to build a tree: the node's thread hashes so many in well under a millisecond.
+/// Records of a page that is read to build a tree: the node's thread adds so many hashes in well under a millisecond.
 const COUNTED_RECORDS_MAX: u32 = 1_000;
 /// Payload bytes of such a page.
 const COUNTED_BYTES_MAX: usize = 1 << 20;
@@ -208,16 +209,8 @@ impl AntiEntropy {
             return;
         };
         let share = site.background.anti_entropy.share();
-        let (records_max, bytes_max) = page_at(share, COUNTED_RECORDS_MAX, COUNTED_BYTES_MAX);
-        let token = site.ask_store(StoreOp::Scan {
-            range,
-            direction: Direction::Forwards,
-            class: group.class,
-            records_max,
-            bytes_max,
-            is_background: true,
-        });
-        self.counting = Some(token);
+        let size = page_at(share, COUNTED_RECORDS_MAX, COUNTED_BYTES_MAX);
+        self.counting = Some(site.ask_store(HashRange::new(range, group.class, size).into()));
     }
 
     fn compare(&mut self, may_begin: bool, site: &mut Site) {
@@ -462,10 +455,9 @@ impl AntiEntropy {
         for key in &page.damaged {
             site.note_damage(key);
         }
-        let bytes: usize = page.records.iter().map(|entry| entry.1.weight()).sum();
-        site.stats.entropy_records_counted += page.records.len() as u64;
-        self.count_due = after_pause(self.count_due, bytes, site);
-        self.records_of_tree += page.records.len();
+        site.stats.entropy_records_counted += page.hashes.len() as u64;
+        self.count_due = after_pause(self.count_due, page.hashed_weight as usize, site);
+        self.records_of_tree += page.hashes.len();
         let (counted, _) = site.trees.progress();
         site.trees.on_page(Some(&page));
         if site.trees.progress().0 > counted {

@@ -61,11 +61,11 @@ impl HeldRecords {
         held.users == 1
     }
 
-    /// Holds for one more job a record that a commit has just written.
-    pub(crate) fn hold_written(&mut self, key: &RecordKey, record: &Arc<Record>, commit: CommitId) {
+    /// Holds for one more job a record that a commit has just written or removed.
+    pub(crate) fn hold_written(&mut self, key: &RecordKey, record: Option<&Arc<Record>>, commit: CommitId) {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
-        held.current = Current::Known(Some(Arc::clone(record)));
+        held.current = Current::Known(record.cloned());
         held.last_commit = commit;
     }
 

@@ -13,7 +13,7 @@ use crate::available::replica::held::{Current, JobId};
 use crate::available::replica::service::{Committer, LocalReplica};
 use crate::base::id::{CommitId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
-use crate::model::bucket::{Bucket, Conflict};
+use crate::model::bucket::{Bucket, Conflict, Durability};
 use crate::model::causality::{ActorEpochs, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, Space, Write};
@@ -147,6 +147,34 @@ impl LocalReplica {
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
+    /// As [`Self::gc`], for the records that a scan has shown of one place. While that is being cleared, all there
+    /// must go and its Merkle tree is void, so they need not be read again. Siblings must be, for the actors that have
+    /// stamped them.
+    pub(crate) fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        let Some((first, _)) = records.first() else { return };
+        let (place, class) = (site.routing.place_of(first), site.class_of(first.bucket()));
+        let is_writable = !site.out_of_service && site.health.space.takes(Space::NotNeeded);
+        let is_still =
+            site.replica_states.clearing().contains(&place) && !records.iter().any(|(key, _)| self.is_busy_with(key));
+        if !is_writable || !is_still || has_siblings(first, site) {
+            return self.gc(records, site);
+        }
+        let (id, commit) = (self.new_job_id(), self.last_commit + 1);
+        site.stats.collected_records += records.len() as u64;
+        let mut job = WriteJob::new(None, Purpose::Gc, Vec::new(), Space::NotNeeded);
+        let mut writes = Vec::with_capacity(records.len());
+        for (key, _) in records {
+            if key.is_partition_head() {
+                self.cleared.forget(&key);
+            }
+            self.held.hold_written(&key, None, commit);
+            job.held.push(key.clone());
+            let record = None;
+            writes.push(Write { key, record, class });
+        }
+        self.commit(id, job, writes, Durability::Synced, site);
+    }
+
     /// Drops the context entries of ended actor epochs from records that are still exactly as agreed; nobody waits.
     pub(crate) fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
         let changes = records
@@ -194,7 +222,7 @@ impl LocalReplica {
         if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
             site.trees.on_asked(self.last_commit + 1, [delta].into());
         }
-        self.held.hold_written(key, &record, self.last_commit + 1);
+        self.held.hold_written(key, Some(&record), self.last_commit + 1);
         let write = Write {
             key: key.clone(),
             record: Some(Arc::clone(&record)),
@@ -254,8 +282,12 @@ pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], 
 
 /// True if this actor epoch may have stamped a dot for the record.
 pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
+    site.stamper.has_stamped_dots() && has_siblings(key, site)
+}
+
+fn has_siblings(key: &RecordKey, site: &Site) -> bool {
     let bucket = site.catalog.bucket(key.bucket());
-    site.stamper.has_stamped_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
+    bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
 }
 
 /// The timestamp of the value that a change brings.
@@ -288,5 +320,39 @@ pub(super) fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut
         site.notify(op, Event::Wrote(node, attempt, result));
     } else {
         site.send(&[node], Message::WriteReply(WriteReply { op, attempt, result }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::PartitionId;
+    use crate::model::storage::{ReplicaState, StoreOp};
+    use crate::protocol::effect::Effect;
+    use crate::site::tests::alone;
+
+    /// Whether a record is read before it is cleared out of a place in this state.
+    fn is_read_again(conflict: Conflict, state: ReplicaState) -> bool {
+        let mut site = alone();
+        let bucket = site.catalog.iter().find(|bucket| bucket.conflict == conflict);
+        let place = (PartitionId(3), bucket.expect("a cluster begins with both kinds").id);
+        site.hold(place, Some(state));
+        let key = site.routing.partitions().head(place).with_sort_key(b"s");
+        let mut replica = LocalReplica::default();
+        replica.clear_out(vec![(key.clone(), 1)], &mut site);
+        assert!(replica.is_busy_with(&key));
+        let is_read = std::iter::from_fn(|| site.out.pop()).find_map(|effect| {
+            let Effect::Store { op, .. } = effect else { return None };
+            let is_read = matches!(op, StoreOp::Get { .. });
+            (is_read || matches!(op, StoreOp::Commit { .. })).then_some(is_read)
+        });
+        is_read.expect("it is read or removed")
+    }
+
+    #[test]
+    fn records_are_removed_unread_only_where_all_must_go_and_no_dots_are_lost() {
+        assert!(!is_read_again(Conflict::Lww, ReplicaState::Clearing));
+        assert!(is_read_again(Conflict::Lww, ReplicaState::Rebuilding));
+        assert!(is_read_again(Conflict::Siblings, ReplicaState::Clearing));
     }
 }

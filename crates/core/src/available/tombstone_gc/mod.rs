@@ -462,5 +462,7 @@ pub(crate) mod tests {
         fn fold(&mut self, _: Vec<(RecordKey, u128)>, _: &Arc<ActorEpochs>, _: &mut Site) {}
 
         fn gc(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
+
+        fn clear_out(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
     }
 }

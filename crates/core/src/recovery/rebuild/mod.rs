@@ -11,14 +11,15 @@ mod sources;
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use crate::base::id::{BucketId, NodeId, OpId, Place, Token};
 use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_GIVEN_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::model::causality::Record;
-use crate::model::causality::codec::{self, record_hash};
-use crate::model::key::RecordKey;
-use crate::model::storage::{Direction, DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
+use crate::model::causality::codec;
+use crate::model::hashes::{HashRange, fingerprint};
+use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 use crate::recovery::rebuild::link::{Link, Trip};
 pub(crate) use crate::recovery::rebuild::sources::Aim;
@@ -40,6 +41,8 @@ const REFUSED_MS: u64 = 100;
 const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
+/// A record that both nodes have costs its weight divided by this: it is hashed, but neither sent nor written.
+const HELD_PARTS: u64 = 4;
 
 /// A page in flight.
 #[derive(Debug)]
@@ -56,9 +59,25 @@ struct Pulling {
     /// The records that this node has there, and their weight.
     own_records: usize,
     own_bytes: u64,
+    /// A look has shown that it has none.
+    is_empty: bool,
     /// What it was charged in advance against the share and against the ceiling, in microseconds.
     share_us: u64,
     ceiling_us: u64,
+}
+
+impl Pulling {
+    /// Asks the other replica for all records but those with these fingerprints.
+    fn ask(&self, place: Place, held: Vec<u64>, site: &mut Site) {
+        let pull = Pull {
+            op: self.op,
+            epoch: site.routing.epoch_at(place),
+            range: self.range.clone(),
+            bytes_per_second: Some(self.bytes_per_second),
+            held,
+        };
+        site.send(&[self.from], Message::Pull(pull));
+    }
 }
 
 /// A bucket's rebuild as a whole.
@@ -73,6 +92,9 @@ struct Begun {
 pub struct Rebuild {
     left: BTreeMap<(Aim, Place), Sources>,
     pulling: BTreeMap<Place, Pulling>,
+    /// What is left of a range in which this node has found no record. A look there for each page would pass the same
+    /// tombstones again. A record that has come since is merely sent once more.
+    empty: BTreeMap<Place, Range>,
     /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
     begun: BTreeMap<BucketId, Begun>,
@@ -90,23 +112,14 @@ pub struct Rebuild {
     due: Time,
 }
 
-/// Identifies a record in a [`Pull`].
-#[must_use]
-pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
-    record_hash(key, record) as u64
-}
-
-/// Reads the first page of a range, as both sides of a pull do.
-pub(crate) fn ask_page(range: Range, bytes_per_second: u64, site: &mut Site) -> Token {
-    let (records_max, bytes_max) = page_at(bytes_per_second, PULL_RECORDS_MAX, PULL_BYTES_MAX);
-    site.ask_store(StoreOp::Scan {
-        class: site.class_of(range.bucket),
+/// The first page of a range, which both sides of a pull read.
+pub(crate) fn first_page(range: Range, bytes_per_second: u64, site: &Site) -> HashRange {
+    let class = site.class_of(range.bucket);
+    HashRange::new(
         range,
-        direction: Direction::Forwards,
-        records_max,
-        bytes_max,
-        is_background: true,
-    })
+        class,
+        page_at(bytes_per_second, PULL_RECORDS_MAX, PULL_BYTES_MAX),
+    )
 }
 
 impl Rebuild {
@@ -143,6 +156,7 @@ impl Rebuild {
             self.left.remove(&(aim, place));
         }
         self.pulling.remove(&place);
+        self.empty.remove(&place);
         self.pulled.remove(&place);
     }
 
@@ -202,12 +216,15 @@ impl Rebuild {
             && self.share.due() <= now
             && let Some((aim, place, from, range)) = self.choose(site)
         {
+            let empty = self.empty.remove(&place).filter(|empty| empty.start == range.start);
+            let look = || site.ask_store(first_page(range.clone(), bytes_per_second, site).into());
             let pulling = Pulling {
                 aim,
                 from,
-                looking: Some(ask_page(range.clone(), bytes_per_second, site)),
+                looking: empty.is_none().then(look),
                 bytes_per_second,
-                range,
+                is_empty: empty.is_some(),
+                range: empty.unwrap_or(range),
                 op: OpId(site.random.next_u64()),
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
                 own_records: 0,
@@ -219,6 +236,9 @@ impl Rebuild {
                     self.ceiling.begin(now)
                 },
             };
+            if pulling.looking.is_none() {
+                pulling.ask(place, Vec::new(), site);
+            }
             self.pulling.insert(place, pulling);
         }
     }
@@ -247,6 +267,7 @@ impl Rebuild {
         let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
             return Some(reply);
         };
+        pulling.is_empty = matches!(&reply, StoreReply::Page(page) if page.hashes.is_empty());
         // What can't be read here is sent again.
         let own = if let StoreReply::Page(page) = reply {
             page
@@ -254,21 +275,14 @@ impl Rebuild {
             ScanPage::default()
         };
         pulling.looking = None;
-        pulling.own_records = own.records.len();
-        pulling.own_bytes = own.records.iter().map(|entry| entry.1.weight() as u64).sum();
+        pulling.own_records = own.hashes.len();
+        pulling.own_bytes = own.hashed_weight;
         pulling.range.end = own.next.or(pulling.range.end.take());
-        let pull = Pull {
-            op: pulling.op,
-            epoch: site.routing.epoch_at(place),
-            range: pulling.range.clone(),
-            bytes_per_second: Some(pulling.bytes_per_second),
-            held: own
-                .records
-                .iter()
-                .map(|(key, record)| fingerprint(key, record))
-                .collect(),
-        };
-        site.send(&[pulling.from], Message::Pull(pull));
+        pulling.ask(
+            place,
+            own.hashes.iter().map(|(_, hash)| fingerprint(*hash)).collect(),
+            site,
+        );
         None
     }
 
@@ -301,6 +315,12 @@ impl Rebuild {
         if pulling.own_records == 0 || reply.next.is_none() {
             let records = reply.records.len().max(pulling.own_records);
             self.density.note(place.1, records, share);
+        }
+        let is_within = |next: &&Bytes| range.end.as_ref().is_none_or(|end| *next < end);
+        if let Some(start) = reply.next.as_ref().filter(is_within).cloned()
+            && pulling.is_empty
+        {
+            self.empty.insert(place, Range { start, ..range.clone() });
         }
         let end = partitions.range(place).end;
         let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
@@ -350,13 +370,12 @@ impl Rebuild {
         let trip = Trip {
             from: pulling.from,
             took_us: now.plus_ms(PULL_TIMEOUT_MS).0.saturating_sub(pulling.deadline.0),
-            in_flight_bytes: (cost + pulling.own_bytes / 2) * (self.pulling.len() as u64 + 1),
+            in_flight_bytes: (cost + pulling.own_bytes / HELD_PARTS) * (self.pulling.len() as u64 + 1),
         };
         self.link.on_page(trip, background.controller.is_felt(now));
         // A source of release 0.3.0 names no rate, and gets the floor if it has clients.
         self.of_source = reply.bytes_per_second.or(reply.has_clients.then_some(0));
-        // Records that both nodes have are read, but neither sent nor written.
-        let pause_us = microseconds_at(self.rate(site), cost + pulling.own_bytes / 2);
+        let pause_us = microseconds_at(self.rate(site), cost + pulling.own_bytes / HELD_PARTS);
         self.share.end(pulling.share_us, pause_us);
     }
 

@@ -126,7 +126,7 @@ impl Controller {
 
     /// True if a client may feel delays at this node. A source may share its machine, or its link.
     #[must_use]
-    pub(crate) fn is_felt(&self, now: Time) -> bool {
+    pub fn is_felt(&self, now: Time) -> bool {
         self.has_clients(now) || now < self.source_has_clients_until
     }
 

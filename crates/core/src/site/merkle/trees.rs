@@ -269,7 +269,7 @@ impl Trees {
         Some((count.range.clone(), count.id.group))
     }
 
-    /// The page has come; `None`: it could not be read.
+    /// The page's hashes have come; `None`: it could not be read.
     pub fn on_page(&mut self, page: Option<&ScanPage>) {
         let Some(mut count) = self.count.take() else { return };
         let Some(touched) = count.touched.take() else { return };
@@ -277,11 +277,9 @@ impl Trees {
             self.count = Some(count);
             return;
         };
-        for (key, record) in &page.records {
+        for (key, hash) in &page.hashes {
             if !touched.contains_key(key) {
-                count
-                    .sums
-                    .toggle(leaf_of(key, self.partitions), record_hash(key, record));
+                count.sums.toggle(leaf_of(key, self.partitions), *hash);
             }
         }
         let end = page.next.as_ref().or(count.range.end.as_ref());

@@ -141,6 +141,7 @@ impl World {
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
             StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
+            StoreOp::HashRange(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::Scan { range, records_max, .. } => {
                 let mut page = ScanPage::default();
                 for (key, record) in &self.records {

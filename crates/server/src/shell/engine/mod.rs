@@ -45,7 +45,7 @@ use crate::shell::net::presence::Follower;
 use crate::shell::net::published::Published;
 use crate::shell::peers::links::{Links, Postponed, Resumed};
 
-/// How often the clients' memory budget is recomputed, in milliseconds.
+/// How often the clients' memory budget is recomputed, and the store is told whether there are any, in milliseconds.
 const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
@@ -140,6 +140,8 @@ impl Engine {
                 .clients
                 .memory_budget
                 .set_spare(self.budget.clients(self.held_bytes()));
+            let controller = &self.node.background().controller;
+            self.store.set_has_clients(controller.is_felt(self.now.time));
         }
         self.share.holds(self.node.read_budget_taken());
         self.update_memory_budget();

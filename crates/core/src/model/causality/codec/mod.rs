@@ -133,11 +133,30 @@ fn healed(record: Record) -> Record {
 #[must_use]
 pub fn record_hash(key: &RecordKey, record: &Record) -> u128 {
     let mut bytes = Vec::with_capacity(8 + key.as_bytes().len() + v1::bytes_expected(record));
-    bytes.extend_from_slice(&key.bucket().0.to_le_bytes());
-    bytes.extend_from_slice(&(key.as_bytes().len() as u32).to_le_bytes());
-    bytes.extend_from_slice(key.as_bytes());
+    append_hashed_name(key, &mut bytes);
     append(record, &mut bytes);
     XxHash3_128::oneshot(&bytes)
+}
+
+/// The [`record_hash`] of what [`read`] makes of a stored form. `buffer` is overwritten, and saves an allocation.
+///
+/// # Errors
+/// As [`decode`].
+pub fn stored_hash(key: &RecordKey, stored: &[u8], buffer: &mut Vec<u8>) -> Result<u128, CodecError> {
+    let record = decode_within(stored, &Bytes::new(), usize::MAX)?;
+    if healed(record.clone()) != record {
+        return Ok(record_hash(key, &read(&Bytes::copy_from_slice(stored))?));
+    }
+    buffer.clear();
+    append_hashed_name(key, buffer);
+    buffer.extend_from_slice(stored);
+    Ok(XxHash3_128::oneshot(buffer))
+}
+
+fn append_hashed_name(key: &RecordKey, out: &mut Vec<u8>) {
+    out.extend_from_slice(&key.bucket().0.to_le_bytes());
+    out.extend_from_slice(&(key.as_bytes().len() as u32).to_le_bytes());
+    out.extend_from_slice(key.as_bytes());
 }
 
 fn append(record: &Record, out: &mut Vec<u8>) {

@@ -1,0 +1,106 @@
+//! Reads of many stored forms from the log. A system call costs as much as copying several kilobytes, so those that lie
+//! close together share one.
+
+use std::io;
+
+use super::{Position, Segment, Spot};
+use crate::page_cache::Wait;
+
+/// One read passes over at most so many bytes between two stored forms.
+const GAP_BYTES_MAX: u64 = 8 << 10;
+/// And it takes no further one beyond so many bytes.
+const SPAN_BYTES_MAX: u64 = 64 << 10;
+
+/// The part of the log that was read last.
+#[derive(Default)]
+pub(crate) struct Window {
+    at: Position,
+    bytes: Vec<u8>,
+    /// A read has failed, which may take seconds. A bad sector must neither hide its neighbours nor be tried again with
+    /// each of them, so stored forms are read one by one from then on.
+    has_failed: bool,
+}
+
+impl Window {
+    /// Lends a stored form; `None` if the name was removed. `later` are the places that will be asked for next.
+    pub(crate) fn read(
+        &mut self,
+        segment: &Segment,
+        place: Spot,
+        later: impl Iterator<Item = Spot>,
+    ) -> io::Result<Option<&[u8]>> {
+        if place.is_removal() {
+            return Ok(None);
+        }
+        if place.at < self.at || end_of(place) > self.at.plus(self.bytes.len()) {
+            let span = if self.has_failed { place } else { span_of(place, later) };
+            if span == place || self.fill(segment, span).is_err() {
+                self.fill(segment, place)?;
+            }
+        }
+        let start = (place.at.offset() - self.at.offset()) as usize;
+        Ok(Some(&self.bytes[start..start + place.bytes as usize]))
+    }
+
+    fn fill(&mut self, segment: &Segment, span: Spot) -> io::Result<()> {
+        self.at = span.at;
+        let read = segment.read_into(span, &mut self.bytes, Wait::Always);
+        self.has_failed |= read.is_err();
+        read.inspect_err(|_| self.bytes.clear())
+    }
+}
+
+fn end_of(place: Spot) -> Position {
+    place.at.plus(place.bytes as usize)
+}
+
+/// From a place to the last of the later ones that follow it closely.
+fn span_of(place: Spot, later: impl Iterator<Item = Spot>) -> Spot {
+    let (limit, mut end) = (place.at.plus(SPAN_BYTES_MAX as usize), end_of(place));
+    for next in later.filter(|next| !next.is_removal()) {
+        if next.at < end || next.at > end.plus(GAP_BYTES_MAX as usize) || end_of(next) > limit {
+            break;
+        }
+        end = end_of(next);
+    }
+    let bytes = (end.offset() - place.at.offset()) as u32;
+    Spot { at: place.at, bytes }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+
+    fn spot(segment: u32, offset: usize, bytes: u32) -> Spot {
+        let at = Position::new(segment, offset);
+        Spot { at, bytes }
+    }
+
+    #[test]
+    fn a_read_takes_along_only_what_follows_closely_in_its_segment() {
+        let span = |later: &[Spot]| span_of(spot(1, 100, 50), later.iter().copied()).bytes;
+        assert_eq!(span(&[spot(1, 200, 50), spot(1, 9, 0), spot(1, 8_000, 50)]), 7_950);
+        assert_eq!(span(&[spot(1, 20, 50), spot(1, 200, 50)]), 50, "backwards");
+        assert_eq!(span(&[spot(1, 9_000, 50)]), 50, "far away");
+        assert_eq!(span(&[spot(2, 200, 50)]), 50, "in another segment");
+        assert_eq!(span(&[spot(1, 200, 70_000)]), 50, "too long");
+    }
+
+    #[test]
+    fn a_stored_form_is_read_although_its_neighbour_cannot_be() -> io::Result<()> {
+        let file = tempfile::tempfile()?;
+        file.write_all_at(b"first second", 0)?;
+        let (segment, mut window) = (Segment::new(1, file), Window::default());
+        let places = [spot(1, 0, 5), spot(1, 6, 6), spot(1, 13, 5)];
+        let mut read = |at: usize| {
+            let read = window.read(&segment, places[at], places[at + 1..].iter().copied());
+            read.map(|stored| stored.map(<[u8]>::to_vec)).ok()
+        };
+        assert_eq!(read(0), Some(Some(b"first".to_vec())));
+        assert_eq!(read(1), Some(Some(b"second".to_vec())));
+        assert_eq!((read(2), read(2)), (None, None), "the file ends before it");
+        Ok(())
+    }
+}
