@@ -17,11 +17,12 @@ use crate::garbage::Collector;
 use crate::health::space_for_merges;
 use crate::memtable::Name;
 use crate::meta;
-use crate::priority::{Stretch, give_way, rest_if_due};
+use crate::priority::{give_way, renew_rests, rest_if_due};
 use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
+use crate::shrink::shrink;
 use crate::unflushed::Part;
 use crate::wal::{Spot, Window};
 
@@ -65,15 +66,25 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        if let Err(error) = shared.log.release() {
+        if let Err(error) = release_segments(shared) {
             tracing::warn!(%error, "a segment of the log that is not needed any more stays for now");
         }
     }
 }
 
+/// Beside clients it frees their space gradually, unless a flush waits.
+fn release_segments(shared: &Shared) -> io::Result<()> {
+    let is_idle = || lock(&shared.unflushed).parts.len() <= 1 && !shared.queue.is_closed();
+    for deleted in shared.log.release()? {
+        // What is left of it goes when it is closed.
+        let _ = shrink(&deleted, 0, || shared.tables.are_rests_allowed() && is_idle());
+    }
+    Ok(())
+}
+
 /// Tries to write tables until they are there; false if the store is being closed.
 fn write_tables(shared: &Shared, part: &Part) -> bool {
-    Stretch::begin();
+    renew_rests();
     let mut is_told = false;
     // Records first, then facts. If the facts fail, the records are not written again.
     let mut left = vec![meta::range().start, Bytes::new()];
@@ -182,8 +193,9 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
 }
 
 fn merge_due(shared: &Shared) -> io::Result<()> {
-    Stretch::begin();
+    renew_rests();
     while !shared.queue.is_closed() {
+        shared.tables.empty_trash();
         shared.tables.fit_indexes();
         shared.tables.fit_into(space_for_merges(shared));
         if !shared.tables.merge()? {

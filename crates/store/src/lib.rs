@@ -3,7 +3,7 @@
 //! 1. **Write-ahead log**, `wal`: every commit goes here first, as do node metadata ("facts", `meta`) and `raft_logs`.
 //! 2. **Memtables** map each storage key ("name") to its place in the WAL: `memtable`, `unflushed`.
 //! 3. **Sorted tables**: `tables`. Reads try the memtables first, then the tables: `loads`, `read_ahead`, `scan`.
-//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`. `health` reserves disk space for them.
+//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`, `shrink`. `health` reserves disk space for them.
 //! 5. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From damage: `scrub`, `read_errors`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
@@ -33,6 +33,7 @@ mod salvage;
 mod scan;
 mod scrub;
 mod shared;
+mod shrink;
 mod stats;
 mod store;
 mod tables;

@@ -37,12 +37,17 @@ pub fn give_way() {
     }
 }
 
-/// A stretch of work on this thread, with rests of its own.
+/// A stretch of work begins on this thread, with rests of its own.
+pub(crate) fn renew_rests() {
+    RESTED.set(Duration::ZERO);
+}
+
+/// Such a stretch, timed.
 pub(crate) struct Stretch(Instant);
 
 impl Stretch {
     pub(crate) fn begin() -> Self {
-        RESTED.set(Duration::ZERO);
+        renew_rests();
         Self(Instant::now())
     }
 
@@ -97,7 +102,7 @@ mod tests {
         RESTED.set(RESTED_MAX);
         assert!(!rests());
         assert_eq!(stretch.worked(), Duration::ZERO);
-        Stretch::begin();
+        renew_rests();
         assert!(rests());
     }
 }

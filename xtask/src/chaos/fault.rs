@@ -182,7 +182,7 @@ fn flip_bit(node: &Node, draw: &mut Draw) -> anyhow::Result<String> {
         for entry in std::fs::read_dir(&folder)? {
             let path = entry?.path();
             if path.is_dir() {
-                folders.push(path);
+                folders.extend(Some(path).filter(|folder| !folder.ends_with("trash")));
             } else if path.parent().is_some_and(|parent| parent.ends_with("tables")) {
                 tables.push(path);
             }

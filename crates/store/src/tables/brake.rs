@@ -28,6 +28,10 @@ pub(super) struct Brake {
 }
 
 impl Brake {
+    pub(crate) fn may_rest(&self) -> bool {
+        self.are_rests_allowed.load(Relaxed) && !self.must_hurry.load(Relaxed)
+    }
+
     /// True if the merge that is under way is to end.
     pub(crate) fn is_on(&self) -> bool {
         let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
@@ -47,7 +51,7 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        rest_if_due(|| self.are_rests_allowed.load(Relaxed) && !self.must_hurry.load(Relaxed));
+        rest_if_due(|| self.may_rest());
         if self.is_on() {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }

@@ -9,8 +9,10 @@ use itertools::Itertools;
 use lsm_tree::AbstractTree;
 
 use super::error::guard;
-use super::{Tables, Tree};
+use super::{Tables, Tree, trash};
 
+/// Where a tree keeps its tables, and its separated values.
+pub(super) const FOLDERS: [&str; 2] = ["tables", "blobs"];
 /// Files with separated values come after tables, and those of facts after all others.
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
@@ -43,7 +45,8 @@ impl Tables {
         self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
     }
 
-    /// What flushes and merges that are under way have written: files that belong to no table yet.
+    /// What flushes and merges that are under way have written, and what they have yet to free: files that belong to no
+    /// table.
     pub(crate) fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }
@@ -91,7 +94,7 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
 }
 
 fn unfinished_bytes(tree: &Tree) -> u64 {
-    let folders = ["tables", "blobs"].map(|folder| std::fs::read_dir(tree.dir.join(folder)));
+    let folders = FOLDERS.map(|folder| std::fs::read_dir(tree.dir.join(folder)));
     let entries = folders.into_iter().flatten().flatten().flatten();
     let files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     // After the files were listed: one that was completed meanwhile is in it.
@@ -100,5 +103,6 @@ fn unfinished_bytes(tree: &Tree) -> u64 {
     let tables = version.iter_tables().map(|table| table.path.to_path_buf());
     let known: BTreeSet<PathBuf> = tables.chain(blobs).collect();
     let unfinished = files.iter().filter(|file| !known.contains(*file));
-    unfinished.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+    let written: u64 = unfinished.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+    written + trash::bytes(&tree.dir)
 }

@@ -17,6 +17,7 @@ mod runs;
 mod space;
 #[cfg(test)]
 mod tests;
+mod trash;
 mod tree;
 mod trickle;
 mod values;
@@ -230,6 +231,14 @@ impl Tables {
         Ok(())
     }
 
+    /// Frees the space of replaced files whose last reader has outlasted their merge. The thread that merges calls it.
+    pub(crate) fn empty_trash(&self) {
+        for tree in [&self.records, &self.facts] {
+            let _alone = lock(&tree.merging);
+            tree.empty_trash();
+        }
+    }
+
     /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
     pub(crate) fn merge(&self) -> io::Result<bool> {
         // First: there may be records to merge without end.
@@ -286,6 +295,7 @@ fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>)
         }
         Ok(is_merged)
     });
+    tree.empty_trash();
     match merged {
         Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
         merged => merged,

@@ -14,7 +14,7 @@ use itertools::Itertools;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, BoxedIterator, Guard, InternalValue, KeyRange, Slice, Table};
+use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, Guard, InternalValue, KeyRange, Slice, Table};
 use torc_core::model::storage::Direction;
 
 use super::error::{damaged, guarded, is_lost};
@@ -50,7 +50,8 @@ pub(super) struct Current {
     pub pinned_bytes: u64,
     /// The part of that which could be left to the block cache.
     pub kept_filter_bytes: u64,
-    has_separated_values: bool,
+    /// Held as its tables are, so that they are still there when it is replaced.
+    pub blob_files: Vec<BlobFile>,
     errors: Arc<ReadErrors>,
 }
 
@@ -83,7 +84,7 @@ impl Current {
             unmerged: version.l0().run_count(),
             pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
             kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),
-            has_separated_values: version.blob_file_count() > 0,
+            blob_files: version.blob_files.iter().cloned().collect(),
             errors: Arc::clone(errors),
             runs,
             tree,
@@ -167,7 +168,7 @@ impl Current {
             Included(Slice::from(from)),
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
-        let (runs, mut separated) = if self.has_separated_values {
+        let (runs, mut separated) = if !self.blob_files.is_empty() {
             // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the
             // same tables. It waits for the lock of `lsm-tree`.
             loop {

@@ -32,7 +32,7 @@ const CACHE_BYTES: u64 = 1 << 20;
 
 /// Tables with a flush of each text. The path is relative, as a node's is by default: with such a path, tables must not
 /// count as unfinished and fill the disk.
-fn new(texts: &[&str]) -> (TempDir, Tables) {
+pub(super) fn new(texts: &[&str]) -> (TempDir, Tables) {
     let dir = directory();
     let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
     let tables = Tables::open(Path::new(&format!("{up}{}", dir.path().display())), CACHE_BYTES).expect("opened");
@@ -51,7 +51,7 @@ fn flush(tables: &Tables, text: &str) {
 }
 
 /// A scan of all records.
-fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
+pub(super) fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
     let entries = tables.entries(b"", None, Direction::Forwards, |_| true);
     entries.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
 }

@@ -29,7 +29,7 @@ use super::links::Links;
 use super::manifest::{self, BEFORE, CURRENT};
 use super::runs::Current;
 use super::space::Reclaimed;
-use super::{NEWEST, RUNS_MAX};
+use super::{NEWEST, RUNS_MAX, trash};
 use crate::error::is_for_want_of_space;
 use crate::read_errors::ReadErrors;
 use crate::shared::lock;
@@ -54,6 +54,8 @@ pub(super) struct Tree {
     pub changes: AtomicU64,
     /// Each scan holds a clone.
     pub scans: Mutex<Arc<()>>,
+    /// Some of those may have begun before the tree was opened anew, and so may read files that it has deleted.
+    has_earlier_scans: AtomicBool,
     /// Held while `current` is replaced.
     looking: Mutex<()>,
     /// Held by whoever merges, or must not meet a merge.
@@ -89,6 +91,7 @@ impl Tree {
         if exists(dir)? {
             manifest::verify(dir)?;
         }
+        trash::remove(dir);
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
         let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
@@ -109,6 +112,7 @@ impl Tree {
             current: RwLock::new(Current::new(tree, None, filter_bytes_max, errors)),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
+            has_earlier_scans: AtomicBool::new(false),
             looking: Mutex::default(),
             merging: Mutex::default(),
             writing: RwLock::default(),
@@ -184,9 +188,22 @@ impl Tree {
         self.brake.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         self.changes.fetch_add(1, Release);
+        trash::add_replaced(&self.dir, &before, &self.read());
         drop(alone);
-        // The last owner of the old list deletes the replaced files. That takes long, so it must not be a reader.
+        // The last owner of the old list deletes the replaced files. That may take long, so it must not be a reader.
         drop_last(before);
+    }
+
+    /// Frees the space of replaced files that nobody reads any more: gradually, while merges may rest and nobody waits.
+    pub(crate) fn empty_trash(&self) {
+        let _no_reopening = self.writing.read().unwrap_or_else(PoisonError::into_inner);
+        if Arc::strong_count(&lock(&self.scans)) == 1 {
+            self.has_earlier_scans.store(false, Relaxed);
+        }
+        let may_shrink = || !self.has_earlier_scans.load(Relaxed) && !self.must_reopen.load(Relaxed);
+        trash::empty(&self.dir, || {
+            may_shrink() && self.brake.may_rest() && !self.brake.is_on()
+        });
     }
 
     /// Writes tables.
@@ -252,6 +269,7 @@ impl Tree {
     }
 
     fn reopen(&self) -> io::Result<()> {
+        self.has_earlier_scans.store(true, Relaxed);
         manifest::verify(&self.dir)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 
-use super::files::numbers_in;
+use super::files::{FOLDERS, numbers_in};
 
 const PERIOD: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 2 << 20;
@@ -29,7 +29,7 @@ pub(super) fn trickling<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
             while ended.recv_timeout(PERIOD) == Err(Timeout) {
                 let now = Instant::now();
                 if now >= list_at {
-                    files = ["tables", "blobs"].map(|folder| newest_in(&dir.join(folder))).concat();
+                    files = FOLDERS.map(|folder| newest_in(&dir.join(folder))).concat();
                     list_at = now + LISTING_FACTOR * now.elapsed();
                 }
                 for file in &files {

@@ -187,7 +187,9 @@ impl Log {
 
     /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably:
     /// an older one that came back after a crash would write old records over newer ones.
-    pub(crate) fn release(&self) -> io::Result<()> {
+    ///
+    /// Returns the files that it has deleted. Their space is free once they are closed.
+    pub(crate) fn release(&self) -> io::Result<Vec<File>> {
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
         let oldest_if_free = || {
             let segments = lock(&self.segments);
@@ -196,17 +198,18 @@ impl Log {
             oldest.is_going.store(true, Ordering::Relaxed);
             Some(oldest.number)
         };
+        let mut deleted = Vec::new();
         while let Some(number) = oldest_if_free() {
             // If it fails, no later segment may go before it: a start refuses a log with a gap.
-            self.give_up(number)?;
-            // To close a deleted file takes long, so that is done without the lock.
-            let _closed = lock(&self.segments).pop_front();
+            let is_kept = self.give_up(number)?;
+            let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
+            deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file));
         }
-        Ok(())
+        Ok(deleted)
     }
 
-    /// May be called again if it fails.
-    fn give_up(&self, number: u32) -> io::Result<()> {
+    /// True if its file is kept as the spare. May be called again if it fails.
+    fn give_up(&self, number: u32) -> io::Result<bool> {
         // The next segment must say that it is the first now. This takes a handle of its own: the system reports a
         // failed write once per handle, and the writer must get that report.
         let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
@@ -226,7 +229,7 @@ impl Log {
         if !is_damaged {
             lock(&self.spare).get_or_insert(spare);
         }
-        Ok(())
+        Ok(is_kept)
     }
 
     /// Gives the space of the spare back. If that fails, the next start does it.

@@ -194,7 +194,8 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     found.log.release().expect_err("still");
     assert_eq!(left(), [1, 2, 3, 4], "a newer one went before an older one");
     std::fs::remove_dir(&spare).expect("writable");
-    found.log.release().expect("writable");
+    let deleted = found.log.release().expect("writable");
+    assert_eq!(deleted.len(), 1, "of two, one is kept as the spare");
     assert_eq!(left(), [3, 4], "somebody reads the third");
     segments.clear();
     found.log.release().expect("writable");
