@@ -77,6 +77,10 @@ impl Syncs {
 #[derive(Debug)]
 pub struct Controller {
     budget: u64,
+    /// Up to here the budget doubles: half of what it was before the last series of congested periods. So one long
+    /// stall, which the work may not have caused, costs no more than a short one.
+    recovers_to: u64,
+    was_congested: bool,
     period_began_at: Option<Time>,
     delays: Delays,
     /// `delays` when the period began.
@@ -93,6 +97,8 @@ impl Default for Controller {
     fn default() -> Self {
         Self {
             budget: BUDGET_AT_START,
+            recovers_to: 0,
+            was_congested: false,
             period_began_at: None,
             delays: Delays::default(),
             delays_before: Delays::default(),
@@ -180,16 +186,22 @@ impl Controller {
         } else {
             self.delayed_us(now) * 100 / length_us
         };
-        if delayed_percent > CONGESTED_PERCENT && self.is_felt(now) && !active(Mutant::NeverYields) {
+        let is_congested = delayed_percent > CONGESTED_PERCENT && self.is_felt(now) && !active(Mutant::NeverYields);
+        if is_congested {
+            if !self.was_congested {
+                self.recovers_to = self.budget / 2;
+            }
             let divisor = if delayed_percent > JAMMED_PERCENT { 4 } else { 2 };
             let least = if active(Mutant::NoFloor) { 0 } else { BUDGET_MIN };
             self.budget = (self.budget / divisor).max(least);
             self.is_yielding_until = now.plus_ms(YIELDING_MS);
         } else if !active(Mutant::BudgetStaysLow) {
             for _ in 0..(length_us / PERIOD_US).min(PERIODS_MAX) {
-                self.budget = (self.budget + self.budget / GROWTH_PARTS).min(BUDGET_MAX);
+                let recovered = (2 * self.budget).min(self.recovers_to);
+                self.budget = (self.budget + self.budget / GROWTH_PARTS).clamp(recovered, BUDGET_MAX);
             }
         }
+        self.was_congested = is_congested;
         self.syncs.end_period(now);
         self.delays_before = self.delays;
         self.period_began_at = Some(now);
@@ -241,6 +253,20 @@ mod tests {
         assert_eq!(driver.pass(10, 20, 10_000, 500), BUDGET_MIN);
         assert!(driver.controller.is_yielding(driver.now));
         assert_eq!(driver.pass(60, 20, 0, 500), BUDGET_MAX);
+    }
+
+    #[test]
+    fn one_long_stall_is_soon_made_up_for_but_stalls_that_recur_are_not() {
+        let mut driver = Driver::default();
+        driver.pass(50, 20, 0, 500);
+        assert_eq!(driver.pass(6, 20, 90_000, 500), BUDGET_MIN);
+        assert_eq!(driver.pass(9, 20, 0, 500), BUDGET_MAX / 2);
+        let mut after_stall = || {
+            driver.pass(3, 20, 90_000, 500);
+            driver.pass(4, 20, 0, 500)
+        };
+        let budgets = [(); 12].map(|()| after_stall());
+        assert!(budgets[11] < 2 * BUDGET_MIN, "{budgets:?}");
     }
 
     #[test]
