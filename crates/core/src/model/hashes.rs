@@ -68,14 +68,12 @@ impl HashRange {
     /// Turns a page of decoded records into the answer. A failure stays what it is.
     #[must_use]
     pub fn reduce(&self, reply: StoreReply) -> StoreReply {
-        let StoreReply::Page(page) = reply else { return reply };
-        let (mut hasher, mut stored) = (PageHasher::new(self), Vec::new());
-        hasher.page.damaged = page.damaged;
-        for (name, record) in &page.records {
-            stored.clear();
-            codec::encode_into(record, &mut stored);
-            hasher.add(name.as_bytes(), &stored);
-        }
+        let StoreReply::Page(mut page) = reply else {
+            return reply;
+        };
+        let mut hasher = PageHasher::new(self);
+        hasher.page.damaged = std::mem::take(&mut page.damaged);
+        page.visit_stored(|name, stored| hasher.add(name, stored));
         StoreReply::Page(hasher.finish(page.next))
     }
 

@@ -9,7 +9,7 @@ use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Durability, StorageClass};
-use crate::model::causality::Record;
+use crate::model::causality::{Record, codec};
 use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
 use crate::model::summary::{Summarize, Summary};
@@ -329,6 +329,18 @@ pub struct ScanPage {
     pub hashes: Vec<(RecordKey, u128)>,
     /// About the weight of those records.
     pub hashed_weight: u64,
+}
+
+impl ScanPage {
+    /// Lends the name and the stored form of each record, as a store does that keeps them encoded.
+    pub(crate) fn visit_stored(&self, mut visit: impl FnMut(&[u8], &[u8])) {
+        let mut stored = Vec::new();
+        for (name, record) in &self.records {
+            stored.clear();
+            codec::encode_into(record, &mut stored);
+            visit(name.as_bytes(), &stored);
+        }
+    }
 }
 
 /// Which writes the free disk space allows. The core does the refusing.

@@ -65,14 +65,12 @@ impl Summarize {
     /// Turns a page of decoded records into its summary. A failure stays what it is.
     #[must_use]
     pub fn reduce(&self, reply: StoreReply) -> StoreReply {
-        let StoreReply::Page(page) = reply else { return reply };
-        let (mut summarizer, mut stored) = (Summarizer::new(self), Vec::new());
-        summarizer.page.damaged = page.damaged;
-        for (name, record) in &page.records {
-            stored.clear();
-            codec::encode_into(record, &mut stored);
-            summarizer.add(name.as_bytes(), &stored);
-        }
+        let StoreReply::Page(mut page) = reply else {
+            return reply;
+        };
+        let mut summarizer = Summarizer::new(self);
+        summarizer.page.damaged = std::mem::take(&mut page.damaged);
+        page.visit_stored(|name, stored| summarizer.add(name, stored));
         StoreReply::Page(summarizer.finish(page.next))
     }
 
