@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::keys::{self, Version};
 use super::node::{Node, WAIT_MAX, bytes_in};
+use super::records::check_all;
 use crate::bench::Bench;
 use crate::bench::table::grouped;
 use crate::chaos::patiently;
@@ -84,8 +85,8 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
         keys::write(&addresses, 0..count, Version::First)
     })?;
     // The check also brings the writes that a quorum has done without to the third replica.
-    time("reading from all replicas", &mut nodes, &|_| {
-        keys::check_all(&addresses, count)
+    time("reading from all replicas", &mut nodes, &|nodes| {
+        check_all(&nodes[0], count)
     })?;
 
     nodes[1].wipe()?;
@@ -107,7 +108,7 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
         nodes[0].order("restore latest --all --replace --yes")
     })?;
     // A restore, like any write, may be ahead at a quorum.
-    keys::check_all(&addresses, count).context("after the restore")?;
+    check_all(&nodes[0], count).context("after the restore")?;
 
     drop(nodes);
     Ok(std::fs::remove_dir_all(&folder)?)
@@ -136,9 +137,12 @@ fn check_copies(nodes: &[Node], count: u64) -> anyhow::Result<()> {
         of_each.sum::<anyhow::Result<f64>>()
     };
     let before = repairs()?;
-    keys::check_all(&Vec::from_iter(nodes.iter().map(Node::address)), count)?;
+    check_all(&nodes[0], count)?;
     let repaired = repairs()? - before;
-    ensure!(repaired == 0.0, "{repaired} keys were missing or old at a replica");
+    ensure!(
+        repaired == 0.0,
+        "{repaired} pages found keys missing or old at a replica"
+    );
     Ok(())
 }
 

@@ -18,7 +18,7 @@ const CONNECTIONS: usize = 8;
 /// Commands that a connection sends at once.
 const PIPELINE: u64 = 64;
 /// A pipeline that is refused, as while writes stall, is repeated for this long.
-const PATIENCE: Duration = Duration::from_secs(300);
+pub const PATIENCE: Duration = Duration::from_secs(300);
 const POOL_BYTES: usize = 1 << 20;
 
 /// Values are slices of these random letters, so compression gains little.
@@ -40,7 +40,7 @@ pub enum Version {
 
 /// Writes these keys at these nodes.
 pub fn write(addresses: &[String], numbers: Range<u64>, version: Version) -> anyhow::Result<()> {
-    in_pipelines(addresses, "default", numbers, |client, numbers| {
+    in_pipelines(addresses, numbers, |client, numbers| {
         let mut commands = String::new();
         for number in numbers.clone() {
             let value = value(number, version);
@@ -53,17 +53,10 @@ pub fn write(addresses: &[String], numbers: Range<u64>, version: Version) -> any
     })
 }
 
-/// Reads each of `count` keys from all of its replicas. A key that is missing or has another value is an error.
-pub fn check_all(addresses: &[String], count: u64) -> anyhow::Result<()> {
-    in_pipelines(addresses, "all", 0..count, |client, numbers| {
-        client.check(&Vec::from_iter(numbers))
-    })
-}
-
 /// Reads and checks random ones of `count` keys for so long. Returns how many.
 pub fn read_at_random(addresses: &[String], count: u64, seed: u64, time: Duration) -> anyhow::Result<u64> {
     let (until, reads) = (Instant::now() + time, AtomicU64::new(0));
-    on_connections(addresses, "default", |client, index| {
+    on_connections(addresses, |client, index| {
         let mut draw = Draw::new(seed, (index as u64) << 40);
         while Instant::now() < until {
             client.check(&Vec::from_iter((0..PIPELINE).map(|_| draw.below(count))))?;
@@ -76,7 +69,7 @@ pub fn read_at_random(addresses: &[String], count: u64, seed: u64, time: Duratio
 
 /// Lists all keys with `SCAN`. Returns how many there were.
 pub fn scan(address: &str) -> anyhow::Result<u64> {
-    let (mut client, mut cursor, mut listed) = (Client::open(address, "default")?, "0".to_owned(), 0);
+    let (mut client, mut cursor, mut listed) = (Client::open(address)?, "0".to_owned(), 0);
     loop {
         let replies = client.ask(&format!("SCAN {cursor} COUNT 1000\r\n"), 1)?;
         listed += replies.len() as u64 - 1;
@@ -87,7 +80,7 @@ pub fn scan(address: &str) -> anyhow::Result<u64> {
     }
 }
 
-fn value(number: u64, version: Version) -> &'static str {
+pub fn value(number: u64, version: Version) -> &'static str {
     let start = Draw::new(number, version as u64).below(POOL_BYTES as u64) as usize;
     &POOL[start..start + VALUE_BYTES]
 }
@@ -95,12 +88,11 @@ fn value(number: u64, version: Version) -> &'static str {
 /// Shares the numbers out among the connections, a pipeline at a time.
 fn in_pipelines(
     addresses: &[String],
-    read_quorum: &str,
     numbers: Range<u64>,
     send: impl Fn(&mut Client, Range<u64>) -> anyhow::Result<()> + Sync,
 ) -> anyhow::Result<()> {
     let next = AtomicU64::new(numbers.start);
-    on_connections(addresses, read_quorum, |client, _| {
+    on_connections(addresses, |client, _| {
         loop {
             let first = next.fetch_add(PIPELINE, Relaxed);
             if first >= numbers.end {
@@ -114,15 +106,9 @@ fn in_pipelines(
 
 fn on_connections(
     addresses: &[String],
-    read_quorum: &str,
     work: impl Fn(&mut Client, usize) -> anyhow::Result<()> + Sync,
 ) -> anyhow::Result<()> {
-    let connect_and_work = |index: usize| {
-        work(
-            &mut Client::open(&addresses[index % addresses.len()], read_quorum)?,
-            index,
-        )
-    };
+    let connect_and_work = |index: usize| work(&mut Client::open(&addresses[index % addresses.len()])?, index);
     std::thread::scope(|scope| {
         let threads = Vec::from_iter((0..CONNECTIONS).map(|index| scope.spawn(move || connect_and_work(index))));
         let mut ends = threads.into_iter().map(|thread| thread.join());
@@ -136,13 +122,11 @@ type Replies = Vec<Option<String>>;
 struct Client(BufReader<TcpStream>);
 
 impl Client {
-    fn open(address: &str, read_quorum: &str) -> anyhow::Result<Self> {
+    fn open(address: &str) -> anyhow::Result<Self> {
         let stream = TcpStream::connect(address).with_context(|| format!("cannot connect to {address}"))?;
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_nodelay(true)?;
-        let mut client = Self(BufReader::with_capacity(64 << 10, stream));
-        client.ask(&format!("TORC.QUORUM {read_quorum} default\r\n"), 1)?;
-        Ok(client)
+        Ok(Self(BufReader::with_capacity(64 << 10, stream)))
     }
 
     fn check(&mut self, numbers: &[u64]) -> anyhow::Result<()> {

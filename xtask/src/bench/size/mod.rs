@@ -5,6 +5,7 @@ mod alone;
 mod cluster;
 mod keys;
 mod node;
+mod records;
 
 use clap::{Args, value_parser};
 use serde::Serialize;

@@ -2,16 +2,15 @@
 
 use serde_json::Value;
 
-use super::{Bench, Loaded, Row};
-use crate::server::{Durability, Kind, Server};
+use super::{Bench, Loaded, Row, start};
+use crate::server::Kind;
 
 const BUCKET: &str = "redis";
 /// The index of the node that loses its disk.
 const WIPED: usize = 2;
 
 pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let folder = bench.fresh("upkeep")?;
-    let server = Server::start(Kind::TorcDevAsRedis, &bench.program, &folder, Durability::Always)?;
+    let server = start(bench, Kind::TorcDevAsRedis)?;
     server.split(BUCKET, 1)?;
     let mut cluster = Loaded::on(bench, server)?;
     let keys = cluster.generator.keys;

@@ -44,6 +44,8 @@ pub enum Work {
     Trim,
 }
 
+/// Where the cluster keeps its data, below that of the benchmarks.
+const FOLDER: &str = "upkeep";
 /// The keys of a cluster, before `--scale`.
 const KEYS: u64 = 1_000_000;
 /// The light client begins a request this often.
@@ -117,8 +119,14 @@ struct Loaded {
 impl Loaded {
     /// Starts a kind of `torc dev` in a fresh folder, and loads its database 0.
     fn new(bench: &Bench, kind: Kind) -> anyhow::Result<Self> {
-        let server = Server::start(kind, &bench.program, &bench.fresh("upkeep")?, Durability::Always)?;
-        Self::on(bench, server)
+        Self::on(bench, start(bench, kind)?)
+    }
+
+    /// Replaces the cluster with an empty one, and keeps what was measured of the clients.
+    fn emptied(self, bench: &Bench, kind: Kind) -> anyhow::Result<Self> {
+        drop(self.server);
+        let server = start(bench, kind)?;
+        Ok(Self { server, ..self })
     }
 
     /// Loads a cluster that runs already.
@@ -192,6 +200,10 @@ impl Loaded {
         }
         Ok(())
     }
+}
+
+fn start(bench: &Bench, kind: Kind) -> anyhow::Result<Server> {
+    Server::start(kind, &bench.program, &bench.fresh(FOLDER)?, Durability::Always)
 }
 
 /// Runs `work` beside a client that reads and writes in turn. Returns its result and the client's p99 in microseconds.

@@ -1,36 +1,50 @@
-//! A bucket is exported and imported, and backed up and restored. The copies get new names, so their records come in
+//! A bucket is exported and imported, and backed up and restored. Each copy goes into a new cluster, as the clients'
+//! writes did: one that has data compacts more for each record. The copies get new names, so their records come in
 //! another order than they are stored in.
 
+use anyhow::Context;
 use serde_json::{Value, json};
 
-use super::{Bench, Loaded, Row};
+use super::{Bench, FOLDER, Loaded, Row};
 use crate::server::Kind;
 
 pub(super) fn of_available(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let cluster = Loaded::new(bench, Kind::TorcDevThatFails)?;
-    measure(cluster, "available", &json!({"conflict": "lww"}))
+    measure(bench, Kind::TorcDevThatFails, "available", &json!({"conflict": "lww"}))
 }
 
 pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let cluster = Loaded::new(bench, Kind::TorcDevAsRedis)?;
-    measure(cluster, "consistent", &json!({"mode": "consistent"}))
+    measure(
+        bench,
+        Kind::TorcDevAsRedis,
+        "consistent",
+        &json!({"mode": "consistent"}),
+    )
 }
 
 /// `settings` are those of the bucket that is imported into.
-fn measure(mut cluster: Loaded, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
+fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
+    let (cluster, copies) = (Loaded::new(bench, kind)?, bench.fresh("copies")?);
     let keys = cluster.generator.keys;
-    cluster.server.order("export redis --output export.jsonl")?;
+    cluster.server.order("export redis --output ../copies/export.jsonl")?;
     cluster.server.order("backup now --rate 0")?;
+    let listed = cluster.get(0, "/v1/backup/list")?;
+    let backup = listed["backups"][0]["id"].as_str().context("no backup is listed")?;
+    let [target, aside] = [bench.data.join(FOLDER), copies].map(|folder| folder.join("backups"));
+    std::fs::rename(&target, &aside)?;
 
+    let mut cluster = cluster.emptied(bench, kind)?;
     let url = format!("http://{}/v1/buckets/imported", cluster.server.http[0]);
     cluster.client.json("PUT", &url, Some(settings))?;
     let import = cluster.time(&format!("import, {mode}"), 0.5, |cluster| {
-        cluster.server.order("import imported export.jsonl").map(|()| keys)
+        let words = "import imported ../copies/export.jsonl";
+        cluster.server.order(words).map(|()| keys)
     })?;
 
-    let words = "restore latest --bucket redis --as restored --yes";
+    let mut cluster = cluster.emptied(bench, kind)?;
+    std::fs::rename(&aside, &target)?;
+    let words = format!("restore {backup} --bucket redis --as restored --yes");
     let restore = cluster.time(&format!("restore, {mode}"), 1.0, |cluster| {
-        cluster.server.order(words).map(|()| keys)
+        cluster.server.order(&words).map(|()| keys)
     })?;
     Ok(vec![import, restore])
 }
