@@ -11,8 +11,9 @@ use crate::base::time::Time;
 const PERIOD_US: u64 = 100_000;
 /// Requests may wait this long for the node's thread, or this much longer than usual for a sync, in microseconds.
 const DELAY_US_MAX: u64 = 4_000;
-/// A period is congested if longer delays fill more than this share of it, in percent.
-const CONGESTED_PERCENT: u64 = 3;
+/// A period is congested if longer delays fill more than this share of it, in percent. A single wait of 11 ms
+/// does. Shorter ones come now and then at any pace, and would keep the work at its floor.
+const CONGESTED_PERCENT: u64 = 7;
 /// Above this share, the budget is quartered instead of halved.
 const JAMMED_PERCENT: u64 = 20;
 /// A calm period adds the budget divided by this.
@@ -246,11 +247,11 @@ mod tests {
     }
 
     #[test]
-    fn the_budget_grows_beside_clients_that_do_not_wait_and_is_gone_within_a_second_once_they_do() {
+    fn the_budget_grows_beside_clients_that_hardly_wait_and_is_gone_within_a_second_once_they_do() {
         let mut driver = Driver::default();
-        assert_eq!(driver.pass(50, 20, DELAY_US_MAX, 500), BUDGET_MAX);
+        assert_eq!(driver.pass(50, 20, 10_000, 500), BUDGET_MAX);
         assert!(!driver.controller.is_yielding(driver.now));
-        assert_eq!(driver.pass(10, 20, 10_000, 500), BUDGET_MIN);
+        assert_eq!(driver.pass(10, 20, 12_000, 500), BUDGET_MIN);
         assert!(driver.controller.is_yielding(driver.now));
         assert_eq!(driver.pass(60, 20, 0, 500), BUDGET_MAX);
     }
