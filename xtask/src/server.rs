@@ -249,9 +249,9 @@ impl Server {
         }
         let folder = self.folder.join(format!("n{}", index + 1));
         let config = std::fs::read(folder.join("torc.toml"))?;
+        // The other nodes share the disk, and for seconds their syncs would feel a deletion.
+        std::fs::rename(&folder, self.folder.join(format!("lost-{}", index + 1)))?;
         std::fs::write(emptied(folder)?.join("torc.toml"), config)?;
-        // The other nodes share the disk, and their next syncs would wait for the deletion.
-        rustix::fs::sync();
         self.start_node(index)
     }
 

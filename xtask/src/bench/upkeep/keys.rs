@@ -20,7 +20,7 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
         cluster.time("DBSIZE", AIM, |cluster| count(cluster))?,
         cluster.time("listing over HTTP", AIM, |cluster| list(cluster))?,
     ];
-    // The light client has keys too.
+    // The light load has keys too.
     for row in &rows {
         ensure!(row.records >= cluster.generator.keys, "{} missed keys", row.work);
     }

@@ -1,5 +1,5 @@
 //! Whether a cluster's upkeep keeps up with its clients. Three nodes are loaded as fast as they take small writes. Each
-//! kind of work is then timed beside a light client, and its rate is compared with that of the load.
+//! kind of work is then timed beside a light load, and its rate is compared with that of the load.
 
 mod groups;
 mod keys;
@@ -9,6 +9,7 @@ mod restore;
 mod trim;
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -48,8 +49,10 @@ pub enum Work {
 const FOLDER: &str = "upkeep";
 /// The keys of a cluster, before `--scale`.
 const KEYS: u64 = 1_000_000;
-/// The light client begins a request this often.
+/// The light load begins a request this often.
 const REQUEST_EVERY: Duration = Duration::from_millis(5);
+/// Its clients take turns. A single one could not keep up with requests that take 5 ms, and would measure its own queue.
+const LIGHT_CLIENTS: u32 = 10;
 /// It runs alone for so long, for comparison.
 const QUIET_TIME: Duration = Duration::from_secs(5);
 /// What is waited for has happened by then.
@@ -76,7 +79,7 @@ pub struct Row {
     pub write_cpu_us: f64,
     /// The least ratio of its rate to that one that is aimed at.
     pub aim: f64,
-    /// The light client's p99 without the work.
+    /// The light load's p99 without the work.
     pub quiet_p99_us: f64,
     /// The same beside the work.
     pub p99_us: f64,
@@ -122,9 +125,11 @@ impl Loaded {
         Self::on(bench, start(bench, kind)?)
     }
 
-    /// Replaces the cluster with an empty one, and keeps what was measured of the clients.
-    fn emptied(self, bench: &Bench, kind: Kind) -> anyhow::Result<Self> {
+    /// Replaces the cluster with an empty one, and keeps what was measured of the clients. The data move `aside`, since
+    /// for seconds the syncs would feel a deletion.
+    fn emptied(self, bench: &Bench, kind: Kind, aside: &Path) -> anyhow::Result<Self> {
         drop(self.server);
+        std::fs::rename(bench.data.join(FOLDER), aside)?;
         let server = start(bench, kind)?;
         Ok(Self { server, ..self })
     }
@@ -139,7 +144,7 @@ impl Loaded {
         generator.write_beside(&server.addresses, "key:", generator.keys)?;
         let written_per_second = generator.keys as f64 / started.elapsed().as_secs_f64();
         let write_cpu_us = (children::cpu_us(&server.pids)? - cpu_us_before) / generator.keys as f64;
-        let ((), quiet_p99_us) = beside_light_client(&server.addresses[0], || {
+        let ((), quiet_p99_us) = beside_light_load(&server.addresses[0], || {
             std::thread::sleep(QUIET_TIME);
             Ok(())
         })?;
@@ -153,7 +158,7 @@ impl Loaded {
         })
     }
 
-    /// Times work beside the light client, which speaks to the first node. `run` returns the records that it went
+    /// Times work beside the light load, which speaks to the first node. `run` returns the records that it went
     /// through.
     fn time(
         &mut self,
@@ -163,7 +168,7 @@ impl Loaded {
     ) -> anyhow::Result<Row> {
         let (address, started) = (self.server.addresses[0].clone(), Instant::now());
         let cpu_us_before = children::cpu_us(&self.server.pids)?;
-        let (records, p99_us) = beside_light_client(&address, || run(self))?;
+        let (records, p99_us) = beside_light_load(&address, || run(self))?;
         let row = Row {
             work: work.to_owned(),
             records,
@@ -206,35 +211,41 @@ fn start(bench: &Bench, kind: Kind) -> anyhow::Result<Server> {
     Server::start(kind, &bench.program, &bench.fresh(FOLDER)?, Durability::Always)
 }
 
-/// Runs `work` beside a client that reads and writes in turn. Returns its result and the client's p99 in microseconds.
-fn beside_light_client<T>(address: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<(T, f64)> {
+/// Runs `work` beside clients that read and write in turn. Returns its result and their p99 in microseconds.
+fn beside_light_load<T>(address: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<(T, f64)> {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let client = scope.spawn(|| light_client(address, &is_over));
+        let (is_over, started) = (&is_over, Instant::now());
+        let spawn = |number| scope.spawn(move || light_client(address, number, started, is_over));
+        let clients = Vec::from_iter((0..LIGHT_CLIENTS).map(spawn));
         let result = work();
         is_over.store(true, Ordering::Relaxed);
-        let p99_us = client.join().map_err(|_| anyhow!("the light client panicked"))?;
-        Ok((result?, p99_us?))
+        let (result, mut latencies) = (result?, Vec::new());
+        for client in clients {
+            latencies.extend(client.join().map_err(|_| anyhow!("a light client panicked"))??);
+        }
+        latencies.sort_unstable();
+        Ok((result, latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6))
     })
 }
 
-fn light_client(address: &str, is_over: &AtomicBool) -> anyhow::Result<f64> {
+fn light_client(address: &str, number: u32, started: Instant, is_over: &AtomicBool) -> anyhow::Result<Vec<Duration>> {
     let mut connection = Connection::open(address, 0)?;
-    let (mut latencies, mut due) = (Vec::new(), Instant::now());
+    let (mut latencies, mut due) = (Vec::new(), started + REQUEST_EVERY * number);
     while latencies.is_empty() || !is_over.load(Ordering::Relaxed) {
-        let key = format!("light{}", latencies.len() / 2 % 100);
-        for words in [&["SET", &key, "value"][..], &["GET", &key]] {
-            // A request that had to wait for the one before it counts from when it was due.
-            let wait = due.saturating_duration_since(Instant::now());
-            std::thread::sleep(wait);
-            let began = if wait.is_zero() { due } else { Instant::now() };
-            connection.ask(words)?;
-            latencies.push(began.elapsed());
-            due += REQUEST_EVERY;
-        }
+        // A request that had to wait for the one before it counts from when it was due.
+        let wait = due.saturating_duration_since(Instant::now());
+        std::thread::sleep(wait);
+        let began = if wait.is_zero() { due } else { Instant::now() };
+        let key = format!("light{number}{}", latencies.len() / 2 % 10);
+        match latencies.len() % 2 {
+            0 => connection.ask(&["SET", &key, "value"])?,
+            _ => connection.ask(&["GET", &key])?,
+        };
+        latencies.push(began.elapsed());
+        due += REQUEST_EVERY * LIGHT_CLIENTS;
     }
-    latencies.sort_unstable();
-    Ok(latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6)
+    Ok(latencies)
 }
 
 impl Row {

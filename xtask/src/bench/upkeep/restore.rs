@@ -23,16 +23,14 @@ pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
 
 /// `settings` are those of the bucket that is imported into.
 fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
-    let (cluster, copies) = (Loaded::new(bench, kind)?, bench.fresh("copies")?);
+    let (copies, cluster) = (bench.fresh("copies")?, Loaded::new(bench, kind)?);
     let keys = cluster.generator.keys;
     cluster.server.order("export redis --output ../copies/export.jsonl")?;
     cluster.server.order("backup now --rate 0")?;
     let listed = cluster.get(0, "/v1/backup/list")?;
     let backup = listed["backups"][0]["id"].as_str().context("no backup is listed")?;
-    let [target, aside] = [bench.data.join(FOLDER), copies].map(|folder| folder.join("backups"));
-    std::fs::rename(&target, &aside)?;
 
-    let mut cluster = cluster.emptied(bench, kind)?;
+    let mut cluster = cluster.emptied(bench, kind, &copies.join("loaded"))?;
     let url = format!("http://{}/v1/buckets/imported", cluster.server.http[0]);
     cluster.client.json("PUT", &url, Some(settings))?;
     let import = cluster.time(&format!("import, {mode}"), 0.5, |cluster| {
@@ -40,8 +38,8 @@ fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::R
         cluster.server.order(words).map(|()| keys)
     })?;
 
-    let mut cluster = cluster.emptied(bench, kind)?;
-    std::fs::rename(&aside, &target)?;
+    let mut cluster = cluster.emptied(bench, kind, &copies.join("imported"))?;
+    std::fs::rename(copies.join("loaded/backups"), bench.data.join(FOLDER).join("backups"))?;
     let words = format!("restore {backup} --bucket redis --as restored --yes");
     let restore = cluster.time(&format!("restore, {mode}"), 1.0, |cluster| {
         cluster.server.order(&words).map(|()| keys)
