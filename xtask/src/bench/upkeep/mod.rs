@@ -51,7 +51,7 @@ const FOLDER: &str = "upkeep";
 const KEYS: u64 = 1_000_000;
 /// The light load begins a request this often.
 const REQUEST_EVERY: Duration = Duration::from_millis(5);
-/// Its clients take turns. A single one could not keep up with requests that take 5 ms, and would measure its own queue.
+/// Its clients take turns. With requests that take 5 ms, a single one would measure its own queue.
 const LIGHT_CLIENTS: u32 = 10;
 /// It runs alone for so long, for comparison.
 const QUIET_TIME: Duration = Duration::from_secs(5);
