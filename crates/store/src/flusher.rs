@@ -72,7 +72,7 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
     }
 }
 
-/// Beside clients it frees their space gradually, unless a flush waits.
+/// Releases the segments that nobody needs. Beside clients their files shrink gradually, unless a flush waits.
 fn release_segments(shared: &Shared) -> io::Result<()> {
     let is_idle = || lock(&shared.unflushed).parts.len() <= 1 && !shared.queue.is_closed();
     for deleted in shared.log.release()? {

@@ -42,7 +42,7 @@ pub(crate) fn renew_rests() {
     RESTED.set(Duration::ZERO);
 }
 
-/// Such a stretch, timed.
+/// A stretch of work that is timed.
 pub(crate) struct Stretch(Instant);
 
 impl Stretch {

@@ -1,5 +1,5 @@
 //! Gradual deletion of large files. Where the file system discards freed blocks, deleting 64 MiB at once holds up every
-//! sync on the disk for tens or hundreds of milliseconds. A piece takes about two.
+//! sync on the disk for tens or hundreds of milliseconds. A piece holds them up for a few.
 
 use std::fs::File;
 use std::io;

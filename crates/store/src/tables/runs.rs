@@ -50,7 +50,7 @@ pub(super) struct Current {
     pub pinned_bytes: u64,
     /// The part of that which could be left to the block cache.
     pub kept_filter_bytes: u64,
-    /// Held as its tables are, so that they are still there when it is replaced.
+    /// The files of separated values. They are held like the tables, so that replaced ones can be linked in the trash.
     pub blob_files: Vec<BlobFile>,
     errors: Arc<ReadErrors>,
 }

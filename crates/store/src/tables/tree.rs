@@ -54,7 +54,7 @@ pub(super) struct Tree {
     pub changes: AtomicU64,
     /// Each scan holds a clone.
     pub scans: Mutex<Arc<()>>,
-    /// Some of those may have begun before the tree was opened anew, and so may read files that it has deleted.
+    /// Some scans may have begun before the tree was opened anew, and so may read files that it has deleted.
     has_earlier_scans: AtomicBool,
     /// Held while `current` is replaced.
     looking: Mutex<()>,

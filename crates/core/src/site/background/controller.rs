@@ -11,7 +11,7 @@ use crate::base::time::Time;
 const PERIOD_US: u64 = 100_000;
 /// Requests may wait this long for the node's thread, or this much longer than usual for a sync, in microseconds.
 const DELAY_US_MAX: u64 = 4_000;
-/// A period is congested if longer delays fill more than this share of it, in percent. A single wait of 11 ms
+/// A period is congested if longer delays fill more than this share of it, in percent. A single wait of 12 ms
 /// does. Shorter ones come now and then at any pace, and would keep the work at its floor.
 const CONGESTED_PERCENT: u64 = 7;
 /// Above this share, the budget is quartered instead of halved.
