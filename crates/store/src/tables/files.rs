@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use itertools::Itertools;
@@ -104,5 +105,8 @@ fn unfinished_bytes(tree: &Tree) -> u64 {
     let known: BTreeSet<PathBuf> = tables.chain(blobs).collect();
     let unfinished = files.iter().filter(|file| !known.contains(*file));
     let written: u64 = unfinished.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+    if tree.is_trash_stuck.load(Relaxed) {
+        return written;
+    }
     written + trash::bytes(&tree.dir)
 }

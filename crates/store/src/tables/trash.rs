@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::files::{FOLDERS, numbers_in};
@@ -26,12 +27,14 @@ pub(super) fn add_replaced(dir: &Path, before: &Current, now: &Current) {
 }
 
 /// Deletes the files whose originals are gone: in pieces while `is_gradual` holds. What fails is left to the next call.
-pub(super) fn empty(dir: &Path, is_gradual: impl Fn() -> bool) {
+pub(super) fn empty(dir: &Path, is_gradual: impl Fn() -> bool) -> io::Result<()> {
+    let mut emptied = Ok(());
     for link in unread(dir) {
         let file = File::options().write(true).open(&link);
         let _ = file.and_then(|file| shrink(&file, 1, &is_gradual));
-        let _ = std::fs::remove_file(link);
+        emptied = emptied.and(std::fs::remove_file(link));
     }
+    emptied
 }
 
 /// What [`empty`] would free.
@@ -124,6 +127,16 @@ mod tests {
         );
         tables.empty_trash();
         assert_eq!((fates(&files), tables.unfinished_bytes()), (vec![(0, true); 2], 0));
+    }
+
+    #[test]
+    fn what_can_not_be_deleted_does_not_count_as_space_that_comes_back() {
+        let (_dir, tables) = new(&[]);
+        let (_, link) = paths(&tables.records.dir, FOLDERS[0], 7);
+        std::fs::create_dir_all(link.join("in the way")).expect("writable");
+        assert!(tables.unfinished_bytes() > 0);
+        tables.empty_trash();
+        assert_eq!(tables.unfinished_bytes(), 0);
     }
 
     #[test]

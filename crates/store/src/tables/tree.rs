@@ -56,6 +56,8 @@ pub(super) struct Tree {
     pub scans: Mutex<Arc<()>>,
     /// Some scans may have begun before the tree was opened anew, and so may read files that it has deleted.
     has_earlier_scans: AtomicBool,
+    /// The last try to empty the trash has failed.
+    pub is_trash_stuck: AtomicBool,
     /// Held while `current` is replaced.
     looking: Mutex<()>,
     /// Held by whoever merges, or must not meet a merge.
@@ -113,6 +115,7 @@ impl Tree {
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
             has_earlier_scans: AtomicBool::new(false),
+            is_trash_stuck: AtomicBool::new(false),
             looking: Mutex::default(),
             merging: Mutex::default(),
             writing: RwLock::default(),
@@ -201,9 +204,12 @@ impl Tree {
             self.has_earlier_scans.store(false, Relaxed);
         }
         let may_shrink = || !self.has_earlier_scans.load(Relaxed) && !self.must_reopen.load(Relaxed);
-        trash::empty(&self.dir, || {
-            may_shrink() && self.brake.may_rest() && !self.brake.is_on()
-        });
+        let is_gradual = || may_shrink() && self.brake.may_rest() && !self.brake.is_on();
+        let emptied = trash::empty(&self.dir, is_gradual);
+        let was_stuck = self.is_trash_stuck.swap(emptied.is_err(), Relaxed);
+        if let (Err(error), false) = (emptied, was_stuck) {
+            tracing::warn!(%error, dir = %self.dir.display(), "a replaced file can't be deleted from the folder trash");
+        }
     }
 
     /// Writes tables.
