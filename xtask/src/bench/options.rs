@@ -53,6 +53,9 @@ pub struct Options {
     /// The kinds of work in upkeep [default: all].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(super) works: Vec<Work>,
+    /// Time them without the light load, as the clients' writes are.
+    #[arg(long)]
+    pub(super) alone: bool,
     /// Commands that a connection sends at once in single, ycsb and shards.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,

@@ -81,8 +81,8 @@ pub struct Row {
     pub aim: f64,
     /// The light load's p99 without the work.
     pub quiet_p99_us: f64,
-    /// The same beside the work.
-    pub p99_us: f64,
+    /// The same beside the work, unless that ran alone.
+    pub p99_us: Option<f64>,
 }
 
 /// Measures the kinds of work that are asked for.
@@ -117,6 +117,8 @@ struct Loaded {
     written_per_second: f64,
     write_cpu_us: f64,
     quiet_p99_us: f64,
+    /// Work is timed without the light load.
+    is_alone: bool,
 }
 
 impl Loaded {
@@ -155,6 +157,7 @@ impl Loaded {
             written_per_second,
             write_cpu_us,
             quiet_p99_us,
+            is_alone: bench.options.alone,
         })
     }
 
@@ -168,7 +171,11 @@ impl Loaded {
     ) -> anyhow::Result<Row> {
         let (address, started) = (self.server.addresses[0].clone(), Instant::now());
         let cpu_us_before = children::cpu_us(&self.server.pids)?;
-        let (records, p99_us) = beside_light_load(&address, || run(self))?;
+        let (records, p99_us) = if self.is_alone {
+            (run(self)?, None)
+        } else {
+            beside_light_load(&address, || run(self)).map(|(records, p99_us)| (records, Some(p99_us)))?
+        };
         let row = Row {
             work: work.to_owned(),
             records,
@@ -252,7 +259,7 @@ impl Row {
     fn line(&self) -> String {
         let rate = self.records as f64 / self.seconds;
         format!(
-            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} | {:.1}, {:.1} |",
+            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} | {:.1}, {} |",
             self.work,
             grouped(self.records as f64),
             self.seconds,
@@ -263,7 +270,7 @@ impl Row {
             self.cpu_us,
             self.write_cpu_us,
             self.quiet_p99_us / 1e3,
-            self.p99_us / 1e3
+            self.p99_us.map_or("no load".to_owned(), |us| format!("{:.1}", us / 1e3))
         )
     }
 }
