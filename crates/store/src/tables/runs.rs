@@ -42,6 +42,8 @@ pub(super) enum Among {
 
 pub(super) struct Current {
     pub tree: AnyTree,
+    /// The version of the tree that has these files.
+    pub version_id: u64,
     /// The newest first.
     pub runs: Vec<Run>,
     /// How many of them no merge has taken yet.
@@ -81,6 +83,7 @@ impl Current {
         let runs: Vec<Run> = runs.map(|run| run.iter().map(&mut reader).collect()).collect();
         let readers = runs.iter().flat_map(|run| run.iter());
         Arc::new(Self {
+            version_id: version.id(),
             unmerged: version.l0().run_count(),
             pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
             kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),

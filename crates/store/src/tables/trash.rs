@@ -15,6 +15,9 @@ const TRASH: &str = "trash";
 
 /// Links the large files that `before` has and `now` lacks. `dir` is that of their tree.
 pub(super) fn add_replaced(dir: &Path, before: &Current, now: &Current) {
+    if before.version_id == now.version_id {
+        return;
+    }
     for ((folder, before), now) in FOLDERS.iter().zip(numbers_of(before)).zip(numbers_of(now)) {
         for &number in before.difference(&now) {
             let (original, link) = paths(dir, folder, number);
