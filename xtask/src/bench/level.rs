@@ -72,6 +72,8 @@ impl Life {
         let server = Server::start(kind, &bench.program, &bench.fresh("level")?, Durability::Always)?;
         if self == Self::Split {
             server.split("redis", SPLIT_GROUPS)?;
+            // Otherwise each key of a pipeline would wait for the one before it.
+            server.order("bucket set redis --pipeline-order key")?;
         }
         Ok(server)
     }

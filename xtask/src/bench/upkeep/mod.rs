@@ -270,7 +270,8 @@ impl Row {
             self.cpu_us,
             self.write_cpu_us,
             self.quiet_p99_us / 1e3,
-            self.p99_us.map_or("no load".to_owned(), |us| format!("{:.1}", us / 1e3))
+            self.p99_us
+                .map_or("no load".to_owned(), |us| format!("{:.1}", us / 1e3))
         )
     }
 }

@@ -1,5 +1,7 @@
 //! A node is cut off while clients write, and catches up. There are no hints, since all three nodes are replicas. The
-//! time counts from the end of the cut.
+//! time counts from the end of the cut, and is compared with that of the cut.
+
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -42,8 +44,10 @@ fn catch_up(
     meanwhile: impl FnOnce(&mut Loaded) -> anyhow::Result<()>,
 ) -> anyhow::Result<Row> {
     set_faults(cluster, &json!({"cut": ["n1", "n2"]}))?;
-    let generator = &cluster.generator;
+    let (generator, cut_at) = (&cluster.generator, Instant::now());
     generator.write_beside(&cluster.server.addresses[1..BEHIND], prefix, keys)?;
+    // Two replicas take writes faster than three. At a ratio of 1, the node needs as long as it was away.
+    cluster.written_per_second = keys as f64 / cut_at.elapsed().as_secs_f64();
     meanwhile(cluster)?;
     let written = |cluster: &Loaded| cluster.metric(BEHIND, "torc_store_records_written_total");
     let before = written(cluster);
