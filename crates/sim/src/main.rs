@@ -78,6 +78,7 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
         code = sweep_command(torc_sim::setup::UPGRADED_SEEDS.start, seeds.div_ceil(2));
     }
     for (subject, first) in [
+        ("upgrades", torc_sim::setup::UPGRADING_SEEDS.start),
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),
         ("split buckets", consistent::split::SEEDS_FROM),

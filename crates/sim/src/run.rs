@@ -174,6 +174,7 @@ impl Run {
             self.gc_in_calm()?;
         }
         self.rest()?;
+        self.check_upgraded()?;
         self.scrub_everything()?;
         let shown = self.read_everything()?;
         self.judge(&shown)?;
@@ -220,6 +221,7 @@ impl Run {
         let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
         };
+        self.upgrade_a_member();
         let is_hostile = self.world.now_us < self.hostile_until_us + plan.faulty_us;
         if is_hostile && self.world.now_us >= self.hostile_until_us / 2 {
             self.begin_absences(&plan);

@@ -58,6 +58,11 @@ impl Head {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
     }
 
+    /// Looks at a stored head without decoding it.
+    pub(crate) fn has_expiry(record: &[u8]) -> bool {
+        record.first().is_some_and(|flags| flags & HAS_EXPIRY != 0)
+    }
+
     pub(crate) fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
         let numbers = if self.expiry.is_some() || self.id.is_some() {
             56

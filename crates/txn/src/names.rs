@@ -68,6 +68,12 @@ pub(crate) fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
     joined(&prefix, parts)
 }
 
+/// `None` if it is no element.
+pub(crate) fn place_of_element(name: &[u8]) -> Option<u64> {
+    let front = name.first_chunk::<8>().filter(|front| front[2] == b'E')?;
+    Some(u64::from_be_bytes(*front) % PLACES)
+}
+
 pub(crate) fn expiry(generation: u16, at_ms: u64, key: &[u8]) -> Name {
     joined(&front(generation, b'X', 0), &[&at_ms.to_be_bytes(), key])
 }

@@ -93,12 +93,6 @@ impl Restored {
     }
 }
 
-/// How many keys a group has, if this record is its root.
-pub fn keys_in_root(name: &[u8], record: &Bytes) -> Option<u64> {
-    let root = (name == crate::names::ROOT).then(|| Root::decode(record))?;
-    root.map(|root| root.keys)
-}
-
 impl Root {
     pub(crate) fn generation(&self) -> u16 {
         (self.flushes % GENERATIONS) as u16 + 1

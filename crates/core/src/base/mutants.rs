@@ -429,11 +429,35 @@ pub enum Mutant {
     ScrubAtLeisure,
     /// A node that starts forgets how far its scrub has come.
     ScrubBeginsAnew,
+    /// A replica of a consistent bucket is removed at full speed, whatever clients feel.
+    ClearingUnpaced,
+    /// After one long stall the budget grows back as slowly as after many.
+    StallNotMadeUp,
+    /// A move takes no care of the clients of a source that names no rate.
+    OldSourceNotSpared,
+    /// A listing asks for summaries although not all members know them.
+    UpkeepAssumed,
+    /// A former replica removes siblings without noting which of its dots they had.
+    ClearedDotsForgotten,
+    /// A pull is answered without the records that the asking node lacks.
+    FingerprintIgnored,
+    /// A record counts as aged if it is expired now, even if it was not when the wait began.
+    DeadByTheClockNow,
+    /// A head is collected although another replica has fields under it.
+    HeadGoesBeforeFields,
+    /// A record that tombstone GC has had to skip waits for the next daily walk.
+    SkippedNotRevisited,
+    /// Anti-entropy brings back a tombstone that was collected a moment ago.
+    CollectedRepaired,
+    /// A replica ignores repairs of a collected record for ever.
+    CollectedForEver,
+    /// The answer to one batch of hints confirms all batches for that replica.
+    HintsConfirmedTogether,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 150] = [
+    pub const ALL: [Self; 162] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -584,6 +608,18 @@ impl Mutant {
         Self::ClockMarkOnlyWithCommits,
         Self::ScrubAtLeisure,
         Self::ScrubBeginsAnew,
+        Self::ClearingUnpaced,
+        Self::StallNotMadeUp,
+        Self::OldSourceNotSpared,
+        Self::UpkeepAssumed,
+        Self::ClearedDotsForgotten,
+        Self::FingerprintIgnored,
+        Self::DeadByTheClockNow,
+        Self::HeadGoesBeforeFields,
+        Self::SkippedNotRevisited,
+        Self::CollectedRepaired,
+        Self::CollectedForEver,
+        Self::HintsConfirmedTogether,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

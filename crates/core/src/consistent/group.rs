@@ -21,7 +21,7 @@ use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
 use crate::consistent::{Settings, bucket_of, index, part_of, publish, say};
 use crate::model::outcome::Answered;
-use crate::model::storage::{AtHand, GroupLog, StoreReply};
+use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
 use crate::raft::HEARTBEAT_MS;
@@ -159,6 +159,14 @@ impl BucketGroup {
     /// True if this node has nothing of the bucket on its disk.
     pub(crate) fn is_clear(&self) -> bool {
         self.member.is_none() && self.clearing.is_none()
+    }
+
+    /// About how many records this node has yet to get, or to clear out.
+    pub(crate) fn records_left(&self) -> u64 {
+        match (&self.member, &self.clearing) {
+            (Some(member), _) => member.transfer.records_left(&member.journal),
+            (None, clearing) => clearing.as_ref().map_or(0, Clearing::records_left),
+        }
     }
 
     /// The leader, if this node knows one and can reach it.
@@ -347,14 +355,27 @@ impl BucketGroup {
         if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_member()) {
             member.look(site);
         }
-        if let Some(clearing) = &mut self.clearing {
-            clearing.go_on(site);
-        }
         self.look_at = if self.is_clear() {
             Time::NEVER
         } else {
             now.next_multiple_of_ms(HEARTBEAT_MS)
         };
+        self.go_on_clearing(site);
+    }
+
+    fn go_on_clearing(&mut self, site: &mut Site) {
+        let is_urgent = self.clearing.is_some() && self.is_clearing_urgent(site);
+        if let Some(clearing) = &mut self.clearing {
+            self.look_at = self.look_at.min(clearing.go_on(is_urgent, site));
+        }
+    }
+
+    /// True if space is short, or the group may need this node, which can't be a member again before it is clear.
+    fn is_clearing_urgent(&self, site: &Site) -> bool {
+        let mut replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
+        site.health.space != DiskSpace::Enough
+            || self.is_to_hold(site)
+            || replicas.any(|replica| !site.is_reachable(*replica))
     }
 
     /// Does nothing unless the bucket is unused.
@@ -503,9 +524,12 @@ impl BucketGroup {
         let Some(clearing) = self.clearing.as_mut().filter(|clearing| clearing.token == Some(token)) else {
             return Some(reply);
         };
+        let is_done = reply == StoreReply::Done;
         if clearing.on_stored(reply, site) {
             self.clearing = None;
             self.follow_ring(site);
+        } else if is_done {
+            self.go_on_clearing(site);
         }
         None
     }

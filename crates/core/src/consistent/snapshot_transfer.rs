@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_txn::keys_in_root;
+use torc_txn::Progress;
 
 use crate::base::features;
 use crate::base::id::{NodeId, Token};
@@ -85,8 +85,7 @@ pub(crate) struct SnapshotTransfer {
     /// When the last page was read, and [`Journal::applied_records`] then.
     last_read: Option<(Time, u64)>,
     page_began_at: Time,
-    /// The keys that the group's root has counted, less the records that have come since.
-    keys_left: u64,
+    progress: Progress,
 }
 
 impl SnapshotTransfer {
@@ -99,7 +98,7 @@ impl SnapshotTransfer {
             pulls: BTreeMap::new(),
             last_read: None,
             page_began_at: Time(0),
-            keys_left: 0,
+            progress: Progress::default(),
         }
     }
 
@@ -150,10 +149,10 @@ impl SnapshotTransfer {
         }
     }
 
-    /// An estimate, which leaves out the expiries of keys and the elements of large collections.
+    /// An estimate.
     pub(crate) fn records_left(&self, journal: &Journal) -> u64 {
         let lack = journal.lack.as_ref().filter(|lack| lack.next < lack.end);
-        lack.map_or(0, |_| self.keys_left.max(STEP_RECORDS_MAX.into()))
+        lack.map_or(0, |_| self.progress.records_left().max(1))
     }
 
     /// When `go_on` is due.
@@ -315,8 +314,10 @@ impl SnapshotTransfer {
             Some(mut page) => {
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
-                let root = (page.records.iter()).find_map(|(name, record)| keys_in_root(name, record));
-                self.keys_left = root.unwrap_or(self.keys_left).saturating_sub(page.records.len() as u64);
+                // The member's own records follow those that were sent, and the root must come before any key.
+                let mut in_order = Vec::from_iter(&page.records);
+                in_order.sort_by_key(|(name, _)| name);
+                (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
                 self.state = State::Comparing {
                     page,
                     sent,

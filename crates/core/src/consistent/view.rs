@@ -23,13 +23,14 @@ impl Groups {
         views
     }
 
-    /// About how many records this node's members have yet to get by snapshot transfers.
+    /// About how many records this node has yet to get by snapshot transfers, to give for splits, and to clear out.
     #[must_use]
-    pub(crate) fn records_left(&self) -> u64 {
-        let members = self.groups.values().filter_map(|group| group.member.as_ref());
-        members
-            .map(|member| member.transfer.records_left(&member.journal))
-            .sum()
+    pub(crate) fn records_left(&self, site: &Site) -> u64 {
+        let splits = site.routing.ring().cluster().splits();
+        let parents = splits.filter_map(|(parent, ..)| self.groups.get(&parent)?.member.as_ref()?.service.as_ref());
+        let of_splits = parents.map(|service| service.database.split_records_left());
+        let of_groups = self.groups.values().map(BucketGroup::records_left);
+        of_groups.chain(of_splits).fold(0, u64::saturating_add)
     }
 
     /// What the expiry sweep is behind with, in all groups that this node leads.

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec;
 use crate::model::key::RecordKey;
@@ -79,7 +80,7 @@ impl HashRange {
 
     fn is_wanted(&self, hash: u128) -> bool {
         let is_lacking = |held: &Vec<u64>| held.binary_search(&fingerprint(hash)).is_err();
-        self.held.as_ref().is_some_and(is_lacking)
+        self.held.as_ref().is_some_and(is_lacking) && !active(Mutant::FingerprintIgnored)
     }
 }
 

@@ -36,7 +36,8 @@ impl Node {
     pub(super) fn look_at_transfers(&mut self) {
         self.moves.note_requests(self.requests_so_far());
         self.cleanup.is_spread = self.moves.batches_proposals();
-        let records = self.rebuild.records_left() + self.cleanup.records_left() + self.consistent.records_left();
+        let of_partitions = self.rebuild.records_left() + self.cleanup.records_left();
+        let records = of_partitions.saturating_add(self.consistent.records_left(&self.site));
         self.site.background.set_backlog(Work::Transfers, records);
         self.site.background.restores_redundancy = self.rebuild.restores_redundancy(&self.site);
     }

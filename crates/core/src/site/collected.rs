@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::base::features;
 use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::record_hash;
@@ -31,7 +32,8 @@ pub(crate) struct Collected {
 impl Collected {
     /// Forgets the span before this one, if this one is over.
     pub(super) fn go_on(&mut self, now: Time) {
-        if now >= self.span_ends_at || self.current.len() >= SPAN_RECORDS_MAX {
+        let is_over = now >= self.span_ends_at && !active(Mutant::CollectedForEver);
+        if is_over || self.current.len() >= SPAN_RECORDS_MAX {
             self.previous = std::mem::take(&mut self.current);
             self.span_ends_at = now.plus_ms(SPAN_MS);
         }
@@ -39,7 +41,7 @@ impl Collected {
 
     /// Leaves out of a repair what would undo a removal.
     pub(crate) fn drop_from(&self, records: &mut Vec<(RecordKey, Arc<Record>)>) {
-        if self.current.is_empty() && self.previous.is_empty() {
+        if (self.current.is_empty() && self.previous.is_empty()) || active(Mutant::CollectedRepaired) {
             return;
         }
         records.retain(|(key, record)| {

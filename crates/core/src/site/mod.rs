@@ -174,6 +174,8 @@ pub struct Site {
     pub(crate) snapshots_paid_until: Time,
     /// The same for the pages that this node has read for other members.
     pub(crate) snapshots_given_until: Time,
+    /// The same for the removal of replicas that this node has given up.
+    pub(crate) clearing_paid_until: Time,
     attempts: u16,
     next_token: u64,
 }
@@ -234,6 +236,7 @@ impl Site {
             full_disks: BTreeSet::new(),
             snapshots_paid_until: Time(0),
             snapshots_given_until: Time(0),
+            clearing_paid_until: Time(0),
             attempts: 0,
             next_token: 0,
         }

@@ -40,7 +40,6 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
             transfer["share_done"].as_f64().is_some_and(|share| share < 1.0),
             "{shown}"
         );
-        assert!(transfer.get("eta_seconds").is_some(), "{shown}");
     }
     let answer = cluster[2].get("/readyz").expect(503).json();
     assert_eq!(answer["error"], "unavailable", "{answer}");

@@ -31,6 +31,26 @@ pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     assert_eq!([A, SOURCE, TARGET].map(|host| set.holds(host)), [false; 3]);
 }
 
+/// No replica that stays has the second sibling.
+pub(crate) fn the_source_alone_has_a_sibling(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.put(A, "1", All, &[]);
+    set.put(SOURCE, "2", One, &[A, B]);
+    set.move_to(&[A, B, TARGET]);
+    assert_eq!(set.get(A, All, &[]), ["1", "2"]);
+}
+
+/// It copies from a replica that lacks its last dot, which it must not give out again.
+pub(crate) fn a_former_replica_returns_and_stamps(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.put(SOURCE, "1", All, &[]);
+    set.put(SOURCE, "2", Quorum, &[A]);
+    set.move_to(&[A, B, TARGET]);
+    set.move_to(&[SOURCE, B, TARGET]);
+    set.put(SOURCE, "3", One, &[B, TARGET]);
+    assert_eq!(set.get(B, All, &[]), ["1", "2", "3"]);
+}
+
 /// The source has not heard that it has left, and has missed a write since.
 pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);

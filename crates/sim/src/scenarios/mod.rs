@@ -78,6 +78,19 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::DeathUnexpected,
         tombstones::a_key_is_deleted_after_the_first_walk,
     ),
+    (Mutant::DeadByTheClockNow, tombstones::the_clocks_jump_within_the_wait),
+    (Mutant::HeadGoesBeforeFields, tombstones::the_primary_misses_a_field),
+    (
+        Mutant::SkippedNotRevisited,
+        tombstones::the_replicas_differ_at_the_first_try,
+    ),
+    (Mutant::CollectedRepaired, tombstones::a_replica_misses_the_agreement),
+    (Mutant::CollectedForEver, tombstones::a_replica_misses_the_agreement),
+    (
+        Mutant::ClearedDotsForgotten,
+        copies::a_former_replica_returns_and_stamps,
+    ),
+    (Mutant::FingerprintIgnored, copies::the_source_alone_has_a_sibling),
     (Mutant::FormerJoins, copies::the_source_is_wanted_back_at_once),
     (
         Mutant::OwnDotAgain,
@@ -125,6 +138,15 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (
         Mutant::SnapshotSourceNotSpared,
         paced_groups::a_snapshot_comes_from_busy_members,
+    ),
+    (Mutant::StallNotMadeUp, pacing::a_node_stalls_once),
+    (
+        Mutant::OldSourceNotSpared,
+        pacing::a_move_comes_from_the_previous_release,
+    ),
+    (
+        Mutant::ClearingUnpaced,
+        paced_groups::a_bucket_is_dropped_beside_busy_threads,
     ),
     (Mutant::SplitUnpaced, paced_groups::a_split_meets_busy_threads),
     (Mutant::BalanceRestartsSplit, paced_groups::a_split_meets_busy_threads),

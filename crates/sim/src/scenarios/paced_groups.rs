@@ -1,17 +1,20 @@
-//! Pacing scenarios of Raft groups: a snapshot transfer and a split slow down while clients wait, and still end.
+//! Pacing scenarios of Raft groups: a snapshot transfer, a split and the removal of a replica slow down while clients
+//! wait, and still end.
 
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster;
 use torc_core::cluster::group_view::GroupView;
-use torc_core::model::bucket::Bucket;
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize::One;
 use torc_core::site::background::TRANSFERS_FLOOR;
 use torc_redis::RedisJob;
 use torc_txn::Job;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::set::Set;
+use crate::scenarios::set::{BUCKET, Set};
 
 const STRONG: BucketId = BucketId(1);
 const HOSTS: [usize; 3] = [0, 1, 2];
@@ -64,6 +67,31 @@ pub(crate) fn a_split_meets_busy_threads(seed: u64) {
     set.until(|set| set.cluster().splits().count() == 0);
 }
 
+/// The clients of another bucket wait at all nodes.
+pub(crate) fn a_bucket_is_dropped_beside_busy_threads(seed: u64) {
+    let mut set = founded(seed);
+    fill(&mut set, 0);
+    let other = Bucket::available(STRONG, BUCKET, Conflict::Lww);
+    let create = set.cluster().to_create(other, Wanted::Copies(3));
+    set.decide(|_| create);
+    set.bucket = set.cluster().buckets().last().expect("it was made").0.id;
+    let serve = |set: &mut Set| {
+        let node = set.world.hosts[0].node.as_mut().expect("the host runs");
+        node.note_delay(THINK_MS * 1_000);
+        set.world.request(0, set.to_read(One));
+        set.pass_ms(THINK_MS);
+    };
+    (0..100).for_each(|_| serve(&mut set));
+    let began_us = set.world.now_us;
+    set.decide(|_| cluster::Command::Drop(STRONG));
+    while held(&set, STRONG, 0) > 0 {
+        assert!(set.world.now_us < began_us + 5_000_000, "the removal stops");
+        serve(&mut set);
+    }
+    // A removal costs half of a copy.
+    assert_near_floor(KEYS * 2 / 3, (set.world.now_us - began_us) / 1_000);
+}
+
 fn founded(seed: u64) -> Set {
     let bucket = Bucket {
         groups: 1,
@@ -90,10 +118,7 @@ fn fill(set: &mut Set, host: usize) {
 fn ms_to_copy(set: &mut Set, records: BucketId, keys: usize, host: usize, mut pass: impl FnMut(&mut Set)) -> u64 {
     let give_up_us = set.world.now_us + 30_000_000;
     let [began_us, ended_us] = [keys / 5, keys].map(|goal| {
-        let held = |set: &Set| {
-            let names = set.world.hosts[host].disk.all_names();
-            names.iter().filter(|name| name.bucket() == records).count()
-        };
+        let held = |set: &Set| held(set, records, host);
         while held(set) < goal {
             assert!(set.world.now_us < give_up_us, "the copy stops at {}", held(set));
             pass(set);
@@ -101,6 +126,11 @@ fn ms_to_copy(set: &mut Set, records: BucketId, keys: usize, host: usize, mut pa
         set.world.now_us
     });
     (ended_us - began_us) / 1_000
+}
+
+fn held(set: &Set, records: BucketId, host: usize) -> usize {
+    let names = set.world.hosts[host].disk.all_names();
+    names.iter().filter(|name| name.bucket() == records).count()
 }
 
 fn assert_near_floor(keys: usize, ms: u64) {

@@ -10,7 +10,7 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::Outcome;
 use torc_core::protocol::work::Work;
-use torc_core::site::background::TRANSFERS_FLOOR;
+use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
 use crate::scenarios::set::{BUCKET, PLACE, Set, id};
 use crate::world::bandwidth::Bandwidth;
@@ -79,6 +79,36 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
     }
     let bytes = copied_in_ms(250, None);
     assert!(bytes > TRANSFERS_FLOOR, "{bytes} bytes were copied in 250 calm ms");
+}
+
+/// The source names no rate, and so gets the floor while it has clients.
+pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
+    let mut set = ready_to_move(seed);
+    set.world.hosts[GIVES].names_no_rates = true;
+    set.serve_client(4_000, None);
+    let before = set.copied();
+    set.resume(None);
+    set.serve_client(1_000, None);
+    let bytes = set.copied() - before;
+    assert!(
+        (TRANSFERS_FLOOR / 2..TRANSFERS_FLOOR * 3 / 2).contains(&bytes),
+        "{bytes} bytes were copied in a second"
+    );
+    set.come_to_rest();
+}
+
+/// A stall that the work has not caused costs it about a second.
+pub(crate) fn a_node_stalls_once(seed: u64) {
+    let mut set = ready_to_move(seed);
+    let mut budget_after = |ms, jammed| {
+        set.serve_client(ms, jammed);
+        let node = set.world.hosts[TAKES].node.as_ref();
+        node.expect("it runs").background().controller.budget()
+    };
+    assert_eq!(budget_after(5_000, None), BUDGET_MAX);
+    assert!(budget_after(700, Some(TAKES)) <= TRANSFERS_FLOOR);
+    let budget = budget_after(1_200, None);
+    assert!(budget >= BUDGET_MAX / 8, "the budget is still {budget}");
 }
 
 /// Clients wait for the target's thread throughout. The move ends, and the time left that it gives is about right.

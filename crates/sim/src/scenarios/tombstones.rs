@@ -11,10 +11,12 @@ use torc_core::model::command::{Command, Options, PutContext, Target, UpdateKey}
 use torc_core::model::keyspace::{ExpireIf, Update};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One};
+use torc_core::node::Node;
 use torc_core::protocol::work::Work;
 
 use crate::scenarios::set::{A, B, BUCKET, SOURCE, Set, TARGET, goal, id};
 use crate::world::clock::EPOCH_MS;
+use crate::world::disk::SyncMode;
 
 /// Just less than the grace period, in seconds.
 const TOO_SOON_S: u64 = 180;
@@ -123,6 +125,77 @@ pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
     set.ask(A, set.to_write(None, All), &[]);
     set.pass_ms(270_000);
     assert_eq!([A, B].map(|host| set.holds(host)), [false; 2]);
+}
+
+/// The value has expired only by a date that has not held for the whole wait.
+pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
+    let mut set = upgraded(seed, Conflict::Lww);
+    update(&mut set, A, set_a_field());
+    let (at, condition) = (Wall(EPOCH_MS + set.world.now_us / 1_000 + 600_000), ExpireIf::Always);
+    update(&mut set, A, Update::Expire { at, condition });
+    set.pass_ms(250_000);
+    for (offset_ms, seconds) in [(3_600_000, 60), (0, 10)] {
+        (set.world.hosts.iter_mut()).for_each(|host| host.clock.offset_ms = offset_ms);
+        collect_for(&mut set, seconds);
+    }
+    let field = set.name().with_sort_key(b"\x01f");
+    let holds = |host| set.world.current(host, &field).is_some();
+    assert_eq!([A, B].map(holds), [true; 2], "a live field is collected");
+}
+
+/// Only the head hides the second field, of which the primary knows nothing.
+pub(crate) fn the_primary_misses_a_field(seed: u64) {
+    let mut set = upgraded(seed, Conflict::Lww);
+    update(&mut set, A, set_a_field());
+    set.kill(A);
+    update(&mut set, B, Update::HashSet(vec![("g".into(), "v".into())]));
+    set.start(A);
+    update(&mut set, A, Update::Del);
+    collect_for(&mut set, 2 * (TOO_SOON_S + THEN_S));
+    let holds = |field: &[u8]| set.world.current(B, &set.name().with_sort_key(field)).is_some();
+    assert!(!holds(b"\x01f") && holds(b"\x01g"), "only the known field is collected");
+    assert!(set.holds(B), "the other field is back");
+}
+
+/// A read repairs the replica after tombstone GC has passed the key, and no operator asks for another walk.
+pub(crate) fn the_replicas_differ_at_the_first_try(seed: u64) {
+    let mut set = upgraded(seed, Conflict::Siblings);
+    set.pass_ms(70_000);
+    delete_at_the_primary_alone(&mut set, |set| set.world.network.cut(A, B));
+    set.world.network.repair(A, B);
+    set.pass_ms(270_000);
+    assert_ne!(set.world.current(A, &set.name()), set.world.current(B, &set.name()));
+    assert!(set.get(A, All, &[]).is_empty(), "the value is back");
+    set.pass_ms(600_000);
+    assert_eq!([A, B].map(|host| set.holds(host)), [false; 2], "not collected");
+}
+
+/// The second replica pins the tombstone, and is cut off before it is told to remove it. Anti-entropy must not bring it
+/// back at once, as if that replica were only late. But it must in the end, or the two could never agree again.
+pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
+    let mut set = upgraded(seed, Conflict::Siblings);
+    for host in [A, B] {
+        set.world.pause_work(host, Work::AntiEntropy, false);
+    }
+    set.put(A, "v", All, &[]);
+    set.ask(A, set.to_write(None, All), &[]);
+    set.pass_ms(TOO_SOON_S * 1_000);
+    set.world.hosts[B].disk.mode = SyncMode::Slow(1_000_000);
+    let is_asking = |node: &Node| node.tombstone_gc().records > 0;
+    set.until(|set| set.world.hosts[A].node.as_ref().is_some_and(is_asking));
+    set.pass_ms(50);
+    set.world.network.cut(A, B);
+    set.until(|set| !set.holds(A));
+    set.pass_ms(4_500);
+    set.world.network.repair(A, B);
+    set.world.heal(B);
+    set.pass_ms(8_000);
+    assert_eq!(
+        [A, B].map(|host| set.holds(host)),
+        [false, true],
+        "brought back at once"
+    );
+    set.until(|set| set.holds(A));
 }
 
 /// The replicas are `A` and `B`, and all members have all features.

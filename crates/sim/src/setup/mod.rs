@@ -21,6 +21,8 @@ use crate::{access, consistent};
 /// In these runs the members have the feature `UPKEEP`, and every other one has tombstone GC. Most runs from seed 0 on
 /// stand for a cluster that is being upgraded.
 pub const UPGRADED_SEEDS: Range<u64> = 100_000_000..200_000_000;
+/// In these runs the members get that feature one by one during the faults, while tombstone GC is at work.
+pub const UPGRADING_SEEDS: Range<u64> = 200_000_000..300_000_000;
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -227,7 +229,8 @@ impl Setup {
         let mut contexts = Rng::new(seed, 11);
         let mut tombstone_gc = Rng::new(seed, 7);
         let has_upkeep = UPGRADED_SEEDS.contains(&seed);
-        let is_about_gc = GC_SEEDS.contains(&seed) || (has_upkeep && seed.is_multiple_of(2));
+        let is_about_gc =
+            GC_SEEDS.contains(&seed) || UPGRADING_SEEDS.contains(&seed) || (has_upkeep && seed.is_multiple_of(2));
         let tombstone_gc = (tombstone_gc.percent(15) || is_about_gc).then(|| GcPlan {
             every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
             faulty_us: tombstone_gc.between(200, 600) * 1_000_000,

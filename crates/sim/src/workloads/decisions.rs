@@ -2,15 +2,19 @@
 //! have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision
 //! that it has exposed: it may have acted on it.
 
+use torc_core::base::features::UPKEEP;
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
 
 use crate::checkers::Violation;
 use crate::run::Run;
+use crate::setup::UPGRADING_SEEDS;
 use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
 const KNOWN_US_MAX: u64 = 60_000_000;
+/// An upgrade begins within so many seconds: by then the first dead records have waited for tombstone GC.
+const UPGRADE_START_S_MAX: u64 = 241;
 /// An address that nobody has asked for before.
 const LAST: &str = "last";
 
@@ -25,6 +29,36 @@ impl Run {
             self.propose(host, member, &address);
         }
         self.remember()
+    }
+
+    /// In [`UPGRADING_SEEDS`]: proposes the feature `UPKEEP` for the next member that lacks it.
+    pub(crate) fn upgrade_a_member(&mut self) {
+        let seed = self.world.setup.seed;
+        if !UPGRADING_SEEDS.contains(&seed) || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
+            return;
+        }
+        let host = self.decisions_rng.index(self.world.hosts.len());
+        let Some(known) = self.world.cluster_at(host) else {
+            return;
+        };
+        let next = known.members().find(|(_, member)| member.features & UPKEEP == 0);
+        if let Some((id, member)) = next {
+            let member = Member {
+                features: member.features | UPKEEP,
+                ..member.clone()
+            };
+            let expected = known.epoch();
+            let command = Command::Describe { expected, id, member };
+            self.world.step(host, Input::Propose(Box::new(command)));
+        }
+    }
+
+    /// A run about an upgrade that never had one would prove nothing.
+    pub(crate) fn check_upgraded(&self) -> Result<(), Violation> {
+        if UPGRADING_SEEDS.contains(&self.world.setup.seed) && !self.world.ring.cluster().has_feature(UPKEEP) {
+            return Violation::new("agreement", "the members were never upgraded".into());
+        }
+        Ok(())
     }
 
     fn remember(&mut self) -> Result<(), Violation> {

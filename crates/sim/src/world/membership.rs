@@ -9,7 +9,7 @@ use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
 use torc_core::protocol::effect::Input;
 
-use crate::setup::Setup;
+use crate::setup::{Setup, UPGRADING_SEEDS};
 use crate::world::data_centres::dc_of;
 use crate::world::lifecycle::Death;
 use crate::world::{Event, Happening, Loss, World, handshakes};
@@ -55,6 +55,8 @@ fn member(host: usize, setup: &Setup) -> Member {
         rack: format!("r{}", number / dcs % 3).into(),
         features: if setup.has_tables() || setup.is_split() {
             features::ALL
+        } else if UPGRADING_SEEDS.contains(&setup.seed) {
+            features::FEED
         } else if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
             // Tombstone GC has a path for each kind of member.
             features::FEED | features::UPKEEP

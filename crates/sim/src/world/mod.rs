@@ -12,6 +12,7 @@ pub(crate) mod image;
 pub(crate) mod lifecycle;
 pub(crate) mod membership;
 pub(crate) mod network;
+mod previous_release;
 mod queue;
 pub(crate) mod sending;
 mod storing;
@@ -72,6 +73,8 @@ pub(crate) struct Host {
     pub is_closed: bool,
     /// A node of another cluster gets the writes that are sent to it.
     pub has_stranger: bool,
+    /// Its pulls and their replies name no rate, as those of release 0.3.0.
+    pub names_no_rates: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
     pub hears_late_us: u64,
     /// When the process was last paused, or started.
@@ -594,6 +597,7 @@ fn host(setup: &Setup, rng: &mut Rng) -> Host {
         is_paused: false,
         is_closed: false,
         has_stranger: false,
+        names_no_rates: false,
         hears_late_us: 0,
         undisturbed_since_us: 0,
         has_old_disk: false,

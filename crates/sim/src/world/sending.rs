@@ -33,7 +33,8 @@ impl Parcel {
 }
 
 impl World {
-    pub(super) fn send(&mut self, from: usize, to: &[NodeId], envelope: Box<Envelope>) {
+    pub(super) fn send(&mut self, from: usize, to: &[NodeId], mut envelope: Box<Envelope>) {
+        self.fit_previous_release(from, &mut envelope.message);
         if self.handshakes.is_some() {
             return self.send_on_links(from, to, &envelope);
         }

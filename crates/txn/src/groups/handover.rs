@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::database::Database;
 use crate::error::Result;
 use crate::feed::{PAGE_BYTES, Refusal, Topic, Write};
 use crate::groups::group::{UNALIGNED, slotted_from};
@@ -20,6 +21,7 @@ use crate::groups::requests::{Held, NUMBER_MAX, Reply, is_shipped};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Home, Name};
+use crate::progress::{Progress, scale};
 use crate::root::{Feed, Restored, Root};
 use crate::scripts;
 use crate::slots::SlotRange;
@@ -75,6 +77,7 @@ pub(super) struct Copy {
     recent_writes: usize,
     /// The size of the records below `next`.
     bytes: u64,
+    progress: Progress,
     /// The last piece and its number, for a call that is repeated.
     last: (u64, Piece),
 }
@@ -109,6 +112,18 @@ impl Copy {
     fn is_complete(&self) -> bool {
         let is_spared = |name: &Name| self.last.1.backlog == Some(0) && scripts::is_cached(name);
         self.next.is_none() && self.written.iter().all(is_spared)
+    }
+}
+
+impl Database {
+    /// About how many records the parent of a split has yet to give.
+    pub fn split_records_left(&self) -> u64 {
+        let state = self.tx.state();
+        let Some(copy) = state.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return 0;
+        };
+        let unread = (copy.next.as_ref()).map_or(0, |_| copy.progress.records_left().max(1));
+        unread.saturating_add(copy.written.len() as u64)
     }
 }
 
@@ -217,6 +232,9 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
     }
     state.root.revision += 1;
     let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
+    let share = |all| scale(all, slots.len().into(), own.len().into());
+    let bytes = (state.root.bytes.zip(state.foreign_bytes())).map(|(all, foreign)| share(all.saturating_sub(foreign)));
+    let progress = Progress::of_slots(state.root.generation(), share(state.own_keys()), bytes);
     state.group().copy = Some(Copy {
         attempt,
         slots,
@@ -225,6 +243,7 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
         written: BTreeSet::new(),
         recent_writes: 0,
         bytes: 0,
+        progress,
         last: Default::default(),
     });
     Reply::Begun { attempt, slots }
@@ -272,6 +291,9 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     let mut state = tx.state();
     let copy = state.copy_of(attempt).expect("no other job has run");
     writes[new..].iter().for_each(|(name, _)| _ = copy.written.remove(name));
+    for (name, record) in &writes[..new] {
+        record.iter().for_each(|record| copy.progress.pass(name, record));
+    }
     let counted = writes[..new]
         .iter()
         .filter(|(name, _)| names::has_weight(name, generation));

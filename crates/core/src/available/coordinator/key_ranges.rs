@@ -13,6 +13,7 @@ use crate::available::coordinator::{Meta, validate};
 use crate::base::features;
 use crate::base::id::PartitionId;
 use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::bucket::Bucket;
 use crate::model::command::{KeysWant, Options};
@@ -221,7 +222,8 @@ impl KeyRanges {
 
     /// What to ask of the lister; `None` if the records are needed. A strict scan may have to write them back.
     fn detail(&self, site: &Site) -> Option<Detail> {
-        let may_summarize = site.routing.ring().cluster().has_feature(features::UPKEEP);
+        let may_summarize =
+            site.routing.ring().cluster().has_feature(features::UPKEEP) || active(Mutant::UpkeepAssumed);
         match self.want {
             _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
             KeysWant::Whole(_) => None,

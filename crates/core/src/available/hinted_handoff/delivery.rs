@@ -373,6 +373,11 @@ impl Hints {
         let Some(of_replica) = self.kept.get_mut(&delivery.replica) else {
             return;
         };
+        if active(Mutant::HintsConfirmedTogether) {
+            for hint in of_replica.values_mut() {
+                hint.confirmed = (delivery.epoch, [by].into_iter().collect());
+            }
+        }
         for (key, record) in &delivery.records {
             if let Some(hint) = of_replica.get_mut(key)
                 && (hint.record == *record || active(Mutant::NewerHintDropped))

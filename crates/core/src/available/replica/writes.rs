@@ -156,7 +156,7 @@ impl LocalReplica {
         let is_writable = !site.out_of_service && site.health.space.takes(Space::NotNeeded);
         let is_still =
             site.replica_states.clearing().contains(&place) && !records.iter().any(|(key, _)| self.is_busy_with(key));
-        if !is_writable || !is_still || has_siblings(first, site) {
+        if !is_writable || !is_still || (has_siblings(first, site) && !active(Mutant::ClearedDotsForgotten)) {
             return self.gc(records, site);
         }
         let (id, commit) = (self.new_job_id(), self.last_commit + 1);

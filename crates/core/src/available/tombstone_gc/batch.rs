@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use crate::base::id::{ActorEpoch, ActorId, Epoch, NodeId, OpId, Place};
 use crate::base::limits::GC_GRACE_MS;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
 use crate::model::causality::ActorEpochs;
 use crate::model::causality::pruning::is_over;
@@ -185,7 +186,10 @@ impl Batch {
 /// Sees that a later scan meets these records again. Long contexts are revisited anyway.
 pub(super) fn leave_for_later(kind: Kind, records: &[Candidate], site: &mut Site) {
     let at = site.now.time.plus_ms(retry_ms(site));
-    for record in records.iter().filter(|_| kind != Kind::Long) {
+    for record in records
+        .iter()
+        .filter(|_| kind != Kind::Long && !active(Mutant::SkippedNotRevisited))
+    {
         site.deaths.expect(&record.key, record.bytes, at);
     }
 }

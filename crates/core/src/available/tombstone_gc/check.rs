@@ -104,7 +104,8 @@ impl Check {
         let is_old = |key: &RecordKey, clock| !needs_age || age.as_ref().is_some_and(|age| age.covers(key, clock));
         let mut differing = Vec::new();
         for (at, (seen, (key, _))) in self.seen.iter().zip(entries).enumerate() {
-            if seen.has_fields || !seen.clock.is_some_and(|clock| is_old(key, clock)) {
+            let has_fields = seen.has_fields && !active(Mutant::HeadGoesBeforeFields);
+            if has_fields || !seen.clock.is_some_and(|clock| is_old(key, clock)) {
                 differing.push(at as u16);
             }
         }

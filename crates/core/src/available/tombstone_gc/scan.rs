@@ -8,6 +8,7 @@ use crate::available::tombstone_gc::dead::is_dead;
 use crate::available::tombstone_gc::local_data::Copies;
 use crate::base::features;
 use crate::base::id::{ActorId, Place};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::codec::record_hash;
 use crate::model::causality::{LwwRecord, Payload, Record};
@@ -218,7 +219,12 @@ impl Judge {
             && age.covers(key, clock)
         {
             let old_head = head.filter(|head| head.cleared_at < age.below);
-            if is_dead(key, record, old_head, age.clear_before(self.cleared), age.wall) {
+            let wall = if active(Mutant::DeadByTheClockNow) {
+                self.wall
+            } else {
+                age.wall
+            };
+            if is_dead(key, record, old_head, age.clear_before(self.cleared), wall) {
                 return Verdict::Aged;
             }
         }

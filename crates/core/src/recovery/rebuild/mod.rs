@@ -374,7 +374,8 @@ impl Rebuild {
         };
         self.link.on_page(trip, background.controller.is_felt(now));
         // A source of release 0.3.0 names no rate, and gets the floor if it has clients.
-        self.of_source = reply.bytes_per_second.or(reply.has_clients.then_some(0));
+        let is_spared = reply.has_clients && !active(Mutant::OldSourceNotSpared);
+        self.of_source = reply.bytes_per_second.or(is_spared.then_some(0));
         let pause_us = microseconds_at(self.rate(site), cost + pulling.own_bytes / HELD_PARTS);
         self.share.end(pulling.share_us, pause_us);
     }

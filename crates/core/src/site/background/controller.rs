@@ -189,7 +189,7 @@ impl Controller {
         };
         let is_congested = delayed_percent > CONGESTED_PERCENT && self.is_felt(now) && !active(Mutant::NeverYields);
         if is_congested {
-            if !self.was_congested {
+            if !self.was_congested && !active(Mutant::StallNotMadeUp) {
                 self.recovers_to = self.budget / 2;
             }
             let divisor = if delayed_percent > JAMMED_PERCENT { 4 } else { 2 };

@@ -1,6 +1,8 @@
 //! The status of consistent buckets' Raft groups, as one node sees them: who leads, who is missing, and what to do.
 
-use torc_core::base::id::NodeId;
+use std::collections::BTreeMap;
+
+use torc_core::base::id::{GroupId, NodeId};
 use torc_core::cluster::Cluster;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::node::Node;
@@ -12,10 +14,17 @@ impl BucketGroupView {
     /// The views of all consistent buckets.
     #[must_use]
     pub fn all(node: &Node) -> Vec<Self> {
-        node.groups()
-            .into_iter()
-            .filter_map(|group| Self::of(group, node))
-            .collect()
+        let groups = node.groups();
+        let seconds_left = seconds_left_of_splits(&groups, node);
+        let view = |group: GroupView| {
+            let seconds = seconds_left.get(&group.id).filter(|_| group.leader.is_some());
+            let mut view = Self::of(group, node)?;
+            if let Some(seconds) = seconds.filter(|_| view.state == GroupState::Changing) {
+                view.message += &format!("; about {} min left", seconds.div_ceil(60));
+            }
+            Some(view)
+        };
+        groups.into_iter().filter_map(view).collect()
     }
 
     /// What needs an operator's attention.
@@ -62,6 +71,16 @@ impl BucketGroupView {
             waiters: group.waiters,
         })
     }
+}
+
+/// By new group. A split is one of the transfers of its parent's leader.
+fn seconds_left_of_splits(groups: &[GroupView], node: &Node) -> BTreeMap<GroupId, u64> {
+    let usage = node.survey().usage;
+    let of_split = |(parent, child, _)| {
+        let leader = groups.iter().find(|group| group.id == parent)?.leader?;
+        Some((child, usage.get(&leader)?.transfers_seconds_left?))
+    };
+    node.ring().cluster().splits().filter_map(of_split).collect()
 }
 
 fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
@@ -137,7 +156,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 
 #[cfg(test)]
 mod tests {
-    use torc_core::base::id::{BucketId, GroupId};
+    use torc_core::base::id::BucketId;
     use torc_core::cluster::{ChangeRequest, Member, Survey};
     use torc_core::model::bucket::Bucket;
 
