@@ -53,9 +53,11 @@ impl Run {
         }
     }
 
-    /// A run about an upgrade that never had one would prove nothing.
+    /// A run about an upgrade that never had one would prove nothing. Those with the hot-key workload have neither
+    /// tombstone GC nor an upgrade.
     pub(crate) fn check_upgraded(&self) -> Result<(), Violation> {
-        if UPGRADING_SEEDS.contains(&self.world.setup.seed) && !self.world.ring.cluster().has_feature(UPKEEP) {
+        let is_upgrading = UPGRADING_SEEDS.contains(&self.world.setup.seed) && self.world.setup.tombstone_gc.is_some();
+        if is_upgrading && !self.world.ring.cluster().has_feature(UPKEEP) {
             return Violation::new("agreement", "the members were never upgraded".into());
         }
         Ok(())

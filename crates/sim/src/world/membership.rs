@@ -133,11 +133,14 @@ impl World {
         if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
             return false;
         }
-        let own = snapshot
+        let mut own = snapshot
             .cluster
             .member(id)
             .cloned()
             .unwrap_or_else(|| member(host, &self.setup));
+        if UPGRADING_SEEDS.contains(&self.setup.seed) {
+            own.features |= snapshot.cluster.features();
+        }
         match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
                 let log = snapshot.log_of(id, self.rng.draw());
