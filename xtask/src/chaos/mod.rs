@@ -14,6 +14,7 @@ mod group;
 mod history;
 mod known;
 mod meter;
+mod mixed;
 mod node;
 mod plot;
 mod report;

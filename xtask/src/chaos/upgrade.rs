@@ -10,10 +10,10 @@ use anyhow::{Context, ensure};
 
 use super::cluster::Cluster;
 use super::node::Node;
-use super::patiently;
 use super::rounds::Mark;
 use super::strong::Strong;
 use super::writer::Totals;
+use super::{mixed, patiently};
 
 /// Each mix of releases serves at least so long, and acknowledges at least so many writes.
 const MIXED_TIME: Duration = Duration::from_secs(5);
@@ -44,8 +44,16 @@ pub fn run(
         })?);
         serve(tally)?;
         strong.drill(upgraded)?;
+        mixed::check_trims(cluster, upgraded as u64)?;
         upgraded += 1;
         if upgraded == 2 {
+            let old = first_without(cluster, program).context("some are not upgraded yet")?;
+            let upkeep = || mixed::check_upkeep(cluster, old, node);
+            marks.push(step(
+                cluster,
+                "both releases count, import and collect".to_owned(),
+                upkeep,
+            )?);
             let join = || cluster.add(&[1]).map(drop);
             marks.push(step(cluster, "a node of the old release joins".to_owned(), join)?);
             let leaver = first_without(cluster, program).context("some are not upgraded yet")?;
