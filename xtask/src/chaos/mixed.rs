@@ -1,5 +1,6 @@
 //! Work that two releases do in different ways, while both serve: counting, an import, tombstone GC and large trims.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -9,6 +10,7 @@ use super::cluster::Cluster;
 use super::node::Node;
 use super::patiently;
 use super::strong::{BUCKET, Connection};
+use crate::children;
 
 const WRITTEN: &str = "mixed-written";
 const IMPORTED: &str = "mixed-imported";
@@ -36,8 +38,8 @@ pub fn check_upkeep(cluster: &Cluster, old: &Node, new: &Node) -> anyhow::Result
     let words = ["DEL"].into_iter().chain(deleted.iter().map(String::as_str));
     insist(old, WRITTEN, &Vec::from_iter(words))?;
 
-    old.at_socket(&format!("export {WRITTEN} --output ../mixed.jsonl"))?;
-    new.at_socket(&format!("import {IMPORTED} ../mixed.jsonl"))?;
+    torc(old, &["export", WRITTEN, "--output", "../mixed.jsonl"])?;
+    torc(new, &["import", IMPORTED, "../mixed.jsonl"])?;
     expect_at_all(cluster, IMPORTED, &["DBSIZE"], KEYS - DELETED)?;
     expect_at_all(cluster, WRITTEN, &["DBSIZE"], KEYS - DELETED)?;
     collect(cluster, deleted)?;
@@ -91,6 +93,13 @@ fn expect_at_all(cluster: &Cluster, bucket: &str, words: &[&str], expected: impl
         );
     }
     Ok(())
+}
+
+/// Runs a node's own program against it, in its directory.
+fn torc(node: &Node, words: &[&str]) -> anyhow::Result<()> {
+    let mut command = Command::new(node.program());
+    command.current_dir(&node.dir).env_remove("TORC_PROFILE");
+    children::said(command.args(["--addr", &node.url("")]).args(words)).map(drop)
 }
 
 /// For a command that may run twice.
