@@ -69,6 +69,8 @@ pub enum Mutant {
     AtOnceUndurable,
     /// A Merkle leaf is not updated when a record becomes a tombstone.
     LeafForgetsDeletes,
+    /// The records of a dropped bucket stay in the Merkle trees when cleanup removes them.
+    DroppedStaysInTree,
     /// Anti-entropy does not send what one side lacks altogether.
     AbsentIsNotSent,
     /// A coordinator does not note the writes that a replica has missed.
@@ -457,7 +459,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 162] = [
+    pub const ALL: [Self; 163] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -490,6 +492,7 @@ impl Mutant {
         Self::UnreadableIsAbsent,
         Self::AtOnceUndurable,
         Self::LeafForgetsDeletes,
+        Self::DroppedStaysInTree,
         Self::AbsentIsNotSent,
         Self::MissedWritesUnnoted,
         Self::RepairsUnawaited,

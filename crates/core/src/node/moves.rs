@@ -173,8 +173,7 @@ impl Node {
             .filter(is_clear)
             .collect::<Vec<_>>()
         {
-            // Records were removed unread, so a tree still has their hashes.
-            self.site.trees.forget(place);
+            self.site.trees.on_cleared(place);
             self.hold(place, None);
             self.take_up(place);
         }

@@ -160,6 +160,7 @@ impl Node {
         }
         self.consistent.settings.is_discarding = true;
         let mut last = self.consistent.on_damage(&corrupt.first, &corrupt.last, &mut self.site);
+        self.site.trees.forget_outdated();
         for &place in &places {
             self.rebuild.forget(place);
             self.site.trees.forget(place);

@@ -169,6 +169,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         slow_disks::a_slow_follower_loses_the_log_again_and_again,
     ),
     (Mutant::MissedWritesUnnoted, repairs::a_replica_returns_without_trees),
+    (Mutant::DroppedStaysInTree, repairs::buckets_are_dropped_beside_writes),
     (Mutant::RepairsUnawaited, repairs::a_replica_returns_with_a_slow_disk),
     (Mutant::FormerTakesWrites, repairs::a_page_outlasts_a_move),
     (Mutant::LateAnswerMerged, repairs::a_page_outlasts_tombstone_gc),

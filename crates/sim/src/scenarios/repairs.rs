@@ -1,6 +1,8 @@
 //! Anti-entropy scenarios: a replica comes back after it has missed writes.
 
 use torc_core::base::id::BucketId;
+use torc_core::cluster::Command;
+use torc_core::cluster::ring::Wanted;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::work::{PaceChange, Work};
@@ -34,6 +36,46 @@ pub(crate) fn a_replica_returns_without_trees(seed: u64) {
     set.world.pause_work(0, Work::AntiEntropy, false);
     set.pass_ms(20_000);
     assert!((0..MISSED).all(|key| set.has(2, key)), "it still lacks records");
+}
+
+/// The trees that they share with another bucket are exact again without a scan, which takes hours at a billion keys.
+pub(crate) fn buckets_are_dropped_beside_writes(seed: u64) {
+    const KEYS: usize = 600;
+    let mut set = Set::with_bucket(seed, 3, Bucket::available(BucketId(1), BUCKET, Conflict::Lww));
+    let pause = |set: &mut Set, is_paused| {
+        (0..3).for_each(|host| set.world.pause_work(host, Work::AntiEntropy, is_paused));
+        set.pass_ms(30_000);
+    };
+    let mut dropped = Vec::new();
+    for (name, conflict) in [("carts", Conflict::Siblings), ("drill", Conflict::Lww)] {
+        let bucket = Bucket::available(BucketId(0), name, conflict);
+        let command = set.cluster().to_create(bucket, Wanted::Copies(3));
+        set.decide(|_| command);
+        set.bucket = set.cluster().buckets().last().expect("it was made").0.id;
+        dropped.push(set.bucket);
+        (0..KEYS).for_each(|key| _ = set.world.request(0, set.to_put(key, 100, All)));
+        set.pass_ms(1_000);
+    }
+    set.bucket = BucketId(1);
+    pause(&mut set, false);
+    pause(&mut set, true);
+    for (at, bucket) in dropped.into_iter().enumerate() {
+        (0..KEYS).for_each(|key| _ = set.world.request(at, set.to_put(key, 100 + at, All)));
+        set.decide(|_| Command::Drop(bucket));
+    }
+    set.pass_ms(10_000);
+    let seen = |set: &Set| {
+        let node = set.world.hosts[0].node.as_ref().expect("it runs");
+        (node.anti_entropy(), node.stats().entropy_records_counted)
+    };
+    let (progress, counted) = seen(&set);
+    assert_eq!((progress.trees_counted, progress.trees), (1, 1), "it needs a scan");
+    // This node builds its tree from its disk. Any leaf that differs from it would be counted again.
+    set.kill(2);
+    set.start(2);
+    pause(&mut set, false);
+    let (progress, counted_at_last) = seen(&set);
+    assert_eq!((progress.dirty_ranges, counted_at_last), (0, counted));
 }
 
 /// Repairs are sent no faster than they become durable.

@@ -35,13 +35,19 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) fn new(peer: NodeId, group: TreeSet, partitions: Vec<PartitionId>, op: OpId, now: Time) -> Self {
+    pub(super) fn new(peer: NodeId, group: TreeSet, partitions: Vec<PartitionId>, op: OpId, site: &Site) -> Self {
+        // A partition without a tree here has no root to compare, so its replay comes first.
+        let mut replay = Replay::default();
+        let uncounted = site.trees.uncounted_of(group);
+        for partition in uncounted.filter(|partition| partitions.contains(partition)) {
+            replay.add(peer, partition, group, site);
+        }
         Self {
             group,
-            flow: Flow::new(peer, op, now),
+            flow: Flow::new(peer, op, site.now.time),
             descent: Descent::new(group, partitions),
-            replay: Replay::default(),
-            is_replaying: false,
+            is_replaying: replay.has_more(),
+            replay,
             listings: Vec::new(),
             repairs: 0,
             may_go_on: true,

@@ -65,9 +65,6 @@ pub(crate) struct AntiEntropy {
     op: u64,
     counting: Option<Token>,
     count_due: Time,
-    /// Records read for the tree that is being built, and for the last one.
-    records_of_tree: usize,
-    records_of_last_tree: usize,
     round_at: Time,
     /// Operators' runs: every partition is compared with every peer, after its tree is built if need be.
     runs: Runs,
@@ -96,8 +93,6 @@ impl AntiEntropy {
             random,
             counting: None,
             count_due: now,
-            records_of_tree: 0,
-            records_of_last_tree: 0,
             round_at: now.plus_ms(ROUND_MS),
             runs: Runs::default(),
             rounds: 0,
@@ -198,10 +193,8 @@ impl AntiEntropy {
 
     /// An estimate of the records that are yet to be replayed, repaired or counted.
     fn records_left(&self, site: &Site) -> usize {
-        let (counted, trees) = site.trees.progress();
-        let to_count = (trees - counted) * self.records_of_last_tree;
         let to_replay: usize = site.peers.up().map(|peer| site.missed.names_for(peer)).sum();
-        to_replay + self.exchange.as_ref().map_or(0, Exchange::records_left) + to_count
+        to_replay + self.exchange.as_ref().map_or(0, Exchange::records_left) + site.trees.records_left()
     }
 
     fn count(&mut self, site: &mut Site) {
@@ -244,7 +237,7 @@ impl AntiEntropy {
                         return;
                     };
                     self.op = self.op.wrapping_add(1 << 32);
-                    let mut exchange = Exchange::new(peer, group, partitions, OpId(self.op), now);
+                    let mut exchange = Exchange::new(peer, group, partitions, OpId(self.op), site);
                     exchange.descent.is_last_look = site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
                     self.exchange = Some(exchange);
                 }
@@ -335,6 +328,11 @@ impl AntiEntropy {
                                 && TreeId { partition, group }.is_at(peer, site.routing.ring())
                         })
                         .collect();
+                    if is_dirty {
+                        // Missed writes don't wait for this node's trees, which take hours at a billion keys.
+                        let has_missed = |&partition: &_| !replay::noted(peer, partition, group, site).is_empty();
+                        wanted.extend(site.trees.uncounted_of(group).filter(has_missed));
+                    }
                     // All other replicas repair one that was away. In one order, each would send it the same records.
                     for at in 1..wanted.len() {
                         wanted.swap(at, self.random.below(at as u64 + 1) as usize);
@@ -457,12 +455,7 @@ impl AntiEntropy {
         }
         site.stats.entropy_records_counted += page.hashes.len() as u64;
         self.count_due = after_pause(self.count_due, page.hashed_weight as usize, site);
-        self.records_of_tree += page.hashes.len();
-        let (counted, _) = site.trees.progress();
         site.trees.on_page(Some(&page));
-        if site.trees.progress().0 > counted {
-            self.records_of_last_tree = std::mem::take(&mut self.records_of_tree);
-        }
     }
 
     /// The ring has changed: what two nodes don't share any more is not compared.

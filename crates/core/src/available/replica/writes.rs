@@ -162,6 +162,10 @@ impl LocalReplica {
         let (id, commit) = (self.new_job_id(), self.last_commit + 1);
         site.stats.collected_records += records.len() as u64;
         let mut job = WriteJob::new(None, Purpose::Gc, Vec::new(), Space::NotNeeded);
+        let deltas = records
+            .iter()
+            .filter_map(|(key, hash)| site.trees.delta_of_cleanup(key, *hash));
+        site.trees.on_asked(commit, deltas.collect());
         let mut writes = Vec::with_capacity(records.len());
         for (key, _) in records {
             if key.is_partition_head() {

@@ -1,6 +1,7 @@
 //! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot,
 //! a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page
-//! is read counts in the state it has when the page arrives.
+//! is read counts in the state it has when the page arrives. After the drop of a bucket, a tree is back as soon as either
+//! the scan or the cleanup of that bucket has ended.
 //!
 //! ```text
 //! uncounted ──scan, page by page──▶ counted ──commit durable: leaf ^= h(old) ^ h(new)──▶ counted
@@ -23,6 +24,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{Range, ScanPage};
 use crate::protocol::anti_entropy::TreeSet;
 use crate::site::merkle::checkpoint;
+use crate::site::merkle::outdated::OutdatedTrees;
 use crate::site::merkle::tree::{Tree, leaf_of, range_of_leaves};
 
 /// Names one tree of this node.
@@ -67,6 +69,8 @@ struct Count {
     touched: Option<BTreeMap<RecordKey, u128>>,
     /// A damaged record in what was counted already was replaced.
     is_corrupt: bool,
+    /// Records read so far.
+    records: usize,
 }
 
 #[derive(Debug, Default)]
@@ -74,6 +78,10 @@ pub struct Trees {
     counted: BTreeMap<TreeId, Tree>,
     uncounted: BTreeSet<TreeId>,
     stale: BTreeSet<(TreeId, u16)>,
+    /// Some of the uncounted trees, as they were before a bucket was dropped.
+    outdated: OutdatedTrees,
+    /// The records of the tree of each group that was counted last.
+    records_per_tree: BTreeMap<TreeSet, usize>,
     groups: BTreeMap<BucketId, TreeSet>,
     pending: BTreeMap<CommitId, SmallVec<[Delta; 1]>>,
     count: Option<Count>,
@@ -98,12 +106,19 @@ impl Trees {
         let before = std::mem::replace(&mut self.groups, groups.collect());
         // A bucket that leaves a group takes its records out of the trees. One that enters a group with trees is new,
         // and empty.
-        let left = before
+        let (dropped, regrouped): (Vec<_>, Vec<_>) = before
             .into_iter()
-            .filter(|(bucket, group)| self.group(*bucket) != Some(*group));
-        let corrupt: BTreeSet<TreeSet> = left.map(|entry| entry.1).collect();
+            .filter(|(bucket, group)| self.group(*bucket) != Some(*group))
+            .partition(|(bucket, _)| ring.catalog().bucket(*bucket).is_none());
+        dropped
+            .iter()
+            .for_each(|&(bucket, group)| self.on_dropped(bucket, group));
         let groups = self.groups();
-        let stays = |id: &TreeId| groups.contains(&id.group) && !corrupt.contains(&id.group) && id.is_at(node, ring);
+        let is_in = |left: &[(BucketId, TreeSet)], id: &TreeId| left.iter().any(|entry| entry.1 == id.group);
+        let is_kept = |id: &TreeId| groups.contains(&id.group) && !is_in(&regrouped, id) && id.is_at(node, ring);
+        let stays = |id: &TreeId| is_kept(id) && !is_in(&dropped, id);
+        self.outdated.retain(is_kept);
+        self.records_per_tree.retain(|group, _| groups.contains(group));
         self.counted.retain(|id, _| stays(id));
         self.stale.retain(|entry| stays(&entry.0));
         self.count.take_if(|count| !stays(&count.id));
@@ -116,12 +131,27 @@ impl Trees {
         self.uncounted = own.filter(|id| !self.counted.contains_key(id)).collect();
     }
 
+    fn on_dropped(&mut self, bucket: BucketId, group: TreeSet) {
+        for id in self.partitions.all().map(|partition| TreeId { partition, group }) {
+            if self.is_sure(id)
+                && let Some(tree) = self.counted.remove(&id)
+            {
+                self.outdated.insert(id, tree);
+            }
+        }
+        self.outdated.on_dropped(bucket, group);
+    }
+
+    /// False if some of a tree is being counted again, or is to be.
+    fn is_sure(&self, id: TreeId) -> bool {
+        let is_counted_anew = self.count.as_ref().is_some_and(|count| count.id == id);
+        !is_counted_anew && !self.stale.iter().any(|stale| stale.0 == id)
+    }
+
     /// Encodes the trees for a clean stop. No commit may be in flight.
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
-        let is_counted_anew = |id: &TreeId| self.count.as_ref().is_some_and(|count| count.id == *id);
-        let is_sure = |id: &TreeId| !is_counted_anew(id) && !self.stale.iter().any(|stale| stale.0 == *id);
-        checkpoint::encode(self.counted.iter().filter(|entry| is_sure(entry.0)))
+        checkpoint::encode(self.counted.iter().filter(|entry| self.is_sure(*entry.0)))
     }
 
     /// Restores the trees of a checkpoint, which then need no rebuild.
@@ -157,6 +187,12 @@ impl Trees {
         of_group.map(|id| id.partition)
     }
 
+    /// The partitions whose trees of a group are not.
+    pub(crate) fn uncounted_of(&self, group: TreeSet) -> impl Iterator<Item = PartitionId> {
+        let of_group = self.uncounted.iter().filter(move |id| id.group == group);
+        of_group.map(|id| id.partition)
+    }
+
     /// A tree; `None` if it is not counted.
     pub fn find(&mut self, id: TreeId) -> Option<&mut Tree> {
         self.counted.get_mut(&id)
@@ -169,23 +205,40 @@ impl Trees {
         (counted, counted + self.uncounted.len())
     }
 
-    /// What a commit changes, if the record is compared with other replicas. `new` of `None`: it is removed.
+    /// An estimate of the records that are yet to be counted.
+    #[must_use]
+    pub(crate) fn records_left(&self) -> usize {
+        let records_of = |id: &TreeId| self.records_per_tree.get(&id.group);
+        self.uncounted.iter().filter_map(records_of).sum()
+    }
+
+    /// What a commit changes, if the record is in a tree. `new` of `None`: it is removed.
     #[must_use]
     pub(crate) fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
-        let group = self.group(key.bucket())?;
+        let group = self.group(key.bucket()).or_else(|| self.outdated.group(key.bucket()))?;
         if active(Mutant::LeafForgetsDeletes) && new.is_some_and(Record::is_tombstone) {
             return None;
         }
-        Some(Delta {
-            id: TreeId {
-                partition: self.partitions.of(key),
-                group,
-            },
+        let hash = |record: Option<&Record>| record.map_or(0, |record| record_hash(key, record));
+        Some(self.delta_in(group, key, old.map(hash), hash(new)))
+    }
+
+    /// The same for a record that cleanup removes unread. Only those of a dropped bucket leave a tree that is needed.
+    #[must_use]
+    pub(crate) fn delta_of_cleanup(&self, key: &RecordKey, hash: u128) -> Option<Delta> {
+        let group = self.outdated.group(key.bucket())?;
+        (!active(Mutant::DroppedStaysInTree)).then(|| self.delta_in(group, key, Some(hash), 0))
+    }
+
+    fn delta_in(&self, group: TreeSet, key: &RecordKey, old: Option<u128>, new: u128) -> Delta {
+        let partition = self.partitions.of(key);
+        Delta {
+            id: TreeId { partition, group },
             leaf: leaf_of(key, self.partitions),
             key: key.clone(),
-            old: old.map(|old| old.map_or(0, |old| record_hash(key, old))),
-            new: new.map_or(0, |new| record_hash(key, new)),
-        })
+            old,
+            new,
+        }
     }
 
     /// A commit is asked for.
@@ -210,6 +263,17 @@ impl Trees {
             return;
         }
         for delta in deltas {
+            let bucket = delta.key.bucket();
+            let is_dropped = self.group(bucket) != Some(delta.id.group);
+            if let Some(tree) = self.outdated.holding(delta.id, bucket, is_dropped) {
+                match delta.old {
+                    Some(old) => tree.toggle(delta.leaf, old ^ delta.new),
+                    None => self.outdated.forget(delta.id),
+                }
+            }
+            if is_dropped {
+                continue;
+            }
             if let Some(count) = &mut self.count {
                 count.apply(&delta);
             }
@@ -232,6 +296,29 @@ impl Trees {
         }
     }
 
+    /// Cleanup has removed all records of a place.
+    pub(crate) fn on_cleared(&mut self, place: Place) {
+        let (partition, bucket) = place;
+        let Some(group) = self.outdated.group(bucket) else {
+            // Records were removed unread, so a tree still has their hashes.
+            return self.forget(place);
+        };
+        let id = TreeId { partition, group };
+        let mut pending = self.pending.values().flatten();
+        if pending.any(|delta| delta.id == id && delta.key.bucket() == bucket) {
+            self.outdated.forget(id);
+        } else if let Some(tree) = self.outdated.on_cleared(id, bucket) {
+            self.count.take_if(|count| count.id == id);
+            self.uncounted.remove(&id);
+            self.counted.insert(id, tree);
+        }
+    }
+
+    /// A file is discarded, and may take records of dropped buckets with it that cleanup has not seen.
+    pub(crate) fn forget_outdated(&mut self) {
+        self.outdated.retain(|_| false);
+    }
+
     /// Invalidates the tree of a place, so that it is rebuilt.
     pub fn forget(&mut self, (partition, bucket): Place) {
         let Some(group) = self.group(bucket) else { return };
@@ -239,6 +326,7 @@ impl Trees {
         if self.counted.remove(&id).is_some() {
             self.uncounted.insert(id);
         }
+        self.outdated.forget(id);
         self.stale.retain(|entry| entry.0 != id);
         if let Some(count) = &mut self.count
             && count.id == id
@@ -277,6 +365,7 @@ impl Trees {
             self.count = Some(count);
             return;
         };
+        count.records += page.hashes.len();
         for (key, hash) in &page.hashes {
             if !touched.contains_key(key) {
                 count.sums.toggle(leaf_of(key, self.partitions), *hash);
@@ -306,6 +395,8 @@ impl Trees {
         }
         match count.leaf {
             None => {
+                self.records_per_tree.insert(count.id.group, count.records);
+                self.outdated.forget(count.id);
                 self.uncounted.remove(&count.id);
                 self.counted.insert(count.id, count.sums);
             }
@@ -334,6 +425,7 @@ impl Count {
             },
             touched: None,
             is_corrupt: false,
+            records: 0,
         };
         count.next_bucket(partitions).then_some(count)
     }
