@@ -1,7 +1,7 @@
 //! Feeds the controller of background work with its signals, and with the backlog of transfers.
 
 use super::Node;
-use crate::protocol::message::Message;
+use crate::protocol::message::{Message, WriteRecords};
 use crate::protocol::work::Work;
 
 /// A plan assumes that moves go at most this fast, in bytes a second. On an idle node the budget says little.
@@ -21,7 +21,11 @@ impl Node {
 
     /// Notes a message for whose answer a client of another node may wait.
     pub(super) fn note_traffic(&mut self, message: &Message) {
-        let is_request = matches!(message, Message::Read(_) | Message::Write(_) | Message::Forward(_));
+        // Repairs and delivered hints have the attempt 0.
+        let is_request = matches!(
+            message,
+            Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_)
+        );
         self.site.stats.peer_requests += u64::from(is_request);
     }
 

@@ -5,7 +5,7 @@
 pub struct Stats {
     /// Requests begun.
     pub requests: u64,
-    /// Reads, writes and forwarded commands of peers.
+    /// Reads, writes and forwarded commands of peers, but for repairs and delivered hints.
     pub peer_requests: u64,
     /// Requests turned away because too many were in flight.
     pub busy: u64,

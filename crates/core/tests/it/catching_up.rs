@@ -5,6 +5,7 @@ use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::NodeId;
 use torc_core::model::command::{Command, Options, PutContext};
 use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::BootState;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_core::protocol::work::Work;
@@ -101,6 +102,38 @@ fn a_few_missed_writes_in_a_full_leaf_are_sent_without_reading_it() {
     cluster.run_for_ms(20_000);
     assert_eq!((cluster.disks[&behind].records.len(), cluster.named), (1_010, 0));
     assert_eq!(cluster.nodes[&writer].stats().entropy_keys_repaired, 10);
+}
+
+/// A tree that can't be built stands for one that takes hours.
+#[test]
+fn a_node_without_trees_replays_missed_writes_which_count_as_no_clients() {
+    let (mut cluster, replicas, _) = with_one_away(3);
+    let (writer, behind) = (replicas[0], replicas[2]);
+    for &node in &replicas[1..] {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    cluster.put(writer, DEFAULT, "unreadable", "v", None);
+    let name = cluster.name(DEFAULT, "unreadable");
+    cluster.disks.get_mut(&writer).expect("a disk").unreadable.insert(name);
+    let boot = BootState {
+        incarnation: 2,
+        lineage: vec![cluster.nodes[&writer].actor_epoch().0, 900],
+        replica_states: cluster.all_complete(writer),
+        ..BootState::default()
+    };
+    cluster.cut(writer);
+    cluster.restart(writer, boot);
+    cluster.repair();
+    cluster.run_for_ms(3_000);
+    cluster.cut(behind);
+    for number in 0..100 {
+        cluster.put(writer, DEFAULT, &format!("k{number}"), "v", None);
+    }
+    cluster.repair();
+    cluster.run_for_ms(20_000);
+    assert_eq!(cluster.nodes[&writer].anti_entropy().trees_counted, 0);
+    assert_eq!(cluster.disks[&behind].records.len(), 100);
+    assert_eq!(cluster.nodes[&behind].stats().peer_requests, 0);
 }
 
 /// The trees would find the records too, but by reading a leaf for each.
