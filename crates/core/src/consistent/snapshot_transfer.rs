@@ -166,10 +166,13 @@ impl SnapshotTransfer {
     }
 
     fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
-        // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace.
-        let is_in_debt = site.snapshots_paid_until > site.now.time.plus_ms(LOST_MS);
-        if !journal.share.for_pages().admits(0) || (is_in_debt && self.page_began_at == Time(0)) {
-            let until = site.now.time.plus_ms(CROWDED_MS);
+        // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace. A few long
+        // transfers keep the debt up for hours, so one more begins now and then all the same.
+        let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
+        let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
+        let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
+        if !journal.share.for_pages().admits(0) || must_wait {
+            let until = now.plus_ms(CROWDED_MS);
             self.state = State::Resting { until };
             return;
         }
@@ -177,7 +180,10 @@ impl SnapshotTransfer {
         if journal.applied() < journal.raft.committed() {
             return;
         }
-        self.page_began_at = site.now.time;
+        self.page_began_at = now;
+        if is_first {
+            site.snapshot_began_at = now;
+        }
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
         match journal.lack.as_ref().filter(|_| may_compare) {
             Some(lack) => {

@@ -172,6 +172,8 @@ pub struct Site {
     full_disks: BTreeSet<NodeId>,
     /// The snapshot transfers of all groups share one pace, and have used it up until then.
     pub(crate) snapshots_paid_until: Time,
+    /// When the latest of those transfers began.
+    pub(crate) snapshot_began_at: Time,
     /// The same for the pages that this node has read for other members.
     pub(crate) snapshots_given_until: Time,
     /// The same for the removal of replicas that this node has given up.
@@ -235,6 +237,7 @@ impl Site {
             jumped_at: None,
             full_disks: BTreeSet::new(),
             snapshots_paid_until: Time(0),
+            snapshot_began_at: Time(0),
             snapshots_given_until: Time(0),
             clearing_paid_until: Time(0),
             attempts: 0,

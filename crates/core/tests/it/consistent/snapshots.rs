@@ -2,6 +2,8 @@
 
 use torc_core::base::id::NodeId;
 use torc_core::base::limits::STEP_RECORDS_MAX;
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::Bucket;
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::cluster::Cluster;
@@ -56,6 +58,27 @@ fn the_groups_of_a_node_share_the_pace_of_transfers() {
     cluster.run_for_ms(3_000);
     assert!(lacking(&cluster, away) > 0, "each group needs a second of the rate");
     cluster.run_until(|cluster| lacking(cluster, away) == 0);
+}
+
+#[test]
+fn a_short_transfer_does_not_wait_for_the_end_of_long_ones() {
+    // Each page is followed by the longest pause, of two seconds.
+    let (mut cluster, away) = transferring(5, 3_000, 1);
+    let mut small = Bucket::clone(cluster.ring().catalog().bucket(STRONG).expect("it is there"));
+    small.name = "small".into();
+    let create = cluster.ring().cluster().to_create(small, Wanted::Copies(3));
+    cluster.decide(|_| create);
+    cluster.run_for_ms(5_000);
+    let small = cluster.ring().cluster().bucket_named("small").expect("it was made").id;
+    cluster.cut(away);
+    for _ in 0..5 {
+        let set = call_in(small, &format!("SET k {}", "v".repeat(1_000)));
+        reply(cluster.ask(N1, set)).expect("a majority is there");
+        cluster.run_for_ms(100);
+    }
+    cluster.repair();
+    cluster.run_for_ms(40_000);
+    assert_eq!(lacking(&cluster, away), 5);
 }
 
 #[test]
