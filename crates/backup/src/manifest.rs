@@ -7,11 +7,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use torc_core::base::features;
 use torc_txn::feed::Mark;
 
 use crate::error::{Error, Result};
 
-pub(crate) const VERSION: u32 = 1;
+/// Version 2 has the same fields as 1. Its records may be ones that release 0.3.0 can't read, as those of large trims.
+const VERSION: u32 = 2;
 /// An available bucket is saved in so many equal ranges of its keys' hashes, whatever the cluster's partitions are.
 pub(crate) const RANGES: usize = 32;
 
@@ -105,6 +107,26 @@ pub(crate) struct File {
 pub struct Binary(pub Bytes);
 
 impl Manifest {
+    /// The latest version that all members of a cluster with these features can restore, and so the one that it writes.
+    pub(crate) fn version_for(features: u64) -> u32 {
+        if features & features::SPLIT_RECOVERY == 0 {
+            1
+        } else {
+            VERSION
+        }
+    }
+
+    /// Refuses a restore into a cluster with these features if a member might not read the records.
+    pub(crate) fn check_fits(&self, features: u64) -> Result<()> {
+        if self.version <= Self::version_for(features) {
+            return Ok(());
+        }
+        Err(Error::Refused(format!(
+            "the backup {} is of a cluster that ran 0.4.0 or later; upgrade all nodes first",
+            self.id()
+        )))
+    }
+
     pub(crate) fn decode(path: &str, json: &[u8]) -> Result<Self> {
         #[derive(Deserialize)]
         struct Versioned {
@@ -285,6 +307,24 @@ impl<'de> Deserialize<'de> for Binary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_backup_of_an_upgraded_cluster_is_refused_while_an_older_node_is_a_member() {
+        let written_by = |features| {
+            let json = serde_json::json!({
+                "version": Manifest::version_for(features), "path": "c/f/id.manifest", "cluster": "", "began_ms": 0,
+                "ended_ms": 0, "full_began_ms": 0, "buckets": [], "missing": {}, "databases": {}, "events": 0,
+            });
+            Manifest::decode("c/f/id.manifest", json.to_string().as_bytes()).unwrap()
+        };
+        let mixed = features::ALL & !(features::SPLIT_RECOVERY | features::UPKEEP);
+        assert_eq!(written_by(mixed).version, 1, "0.3.0 reads no other");
+        assert!(written_by(mixed).check_fits(mixed).is_ok());
+        assert!(written_by(mixed).check_fits(features::ALL).is_ok());
+        assert!(written_by(features::ALL).check_fits(features::ALL).is_ok());
+        let refusal = written_by(features::ALL).check_fits(mixed).unwrap_err().to_string();
+        assert!(refusal.contains("upgrade all nodes first"), "{refusal}");
+    }
 
     #[test]
     fn a_mark_has_these_forms_for_ever() {

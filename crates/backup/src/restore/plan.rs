@@ -169,6 +169,7 @@ fn source<'a>(
     let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
     let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
     let (manifest, content) = later.unwrap_or((manifest, &saved.content));
+    manifest.check_fits(cluster.features())?;
     let refused = |text: String| Err(Error::Refused(text));
     // Other dates are judged while the bucket is loaded, by the times in its feed.
     let is_sound = |date_ms: u64| chosen.are_dates_sound && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);

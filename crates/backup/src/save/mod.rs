@@ -17,7 +17,7 @@ use torc_core::model::bucket::Mode;
 
 use crate::archive::number_in;
 use crate::error::{Error, Result};
-use crate::manifest::{Binary, Content, File, Manifest, RANGES, SavedBucket, SavedGroup, SavedRange, VERSION};
+use crate::manifest::{Binary, Content, File, Manifest, RANGES, SavedBucket, SavedGroup, SavedRange};
 use crate::worker::Worker;
 use crate::{names, verify};
 
@@ -202,7 +202,7 @@ impl Plan {
             .iter()
             .map(|(number, name)| (*number, name.to_string()));
         let mut manifest = Manifest {
-            version: VERSION,
+            version: Manifest::version_for(cluster.features()),
             path: format!("{}/{}.manifest", to.folder, to.id),
             cluster: self.cluster_name.clone(),
             began_ms: job.began_ms,

@@ -5,7 +5,7 @@ use std::process::Command;
 use super::*;
 use crate::harness::write_secret;
 
-const RELEASES: [&str; 1] = ["0.3.0"];
+const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 const BUCKETS: [&str; 4] = ["default", "redis", "strong", "ddb.Orders"];
 
 fn archive_of(release: &str) -> PathBuf {
