@@ -64,7 +64,11 @@ impl Node {
 
     /// How each peer answers reads.
     pub fn circuits(&self) -> impl Iterator<Item = (NodeId, CircuitView)> + '_ {
-        self.site.circuits.views()
+        self.site.circuits.views().map(|(peer, view)| {
+            // The last thing that a stopping node says is that it is slow, so that it gets no more work.
+            let says_slow = view.says_slow && self.is_reachable(peer);
+            (peer, CircuitView { says_slow, ..view })
+        })
     }
 
     /// The settings of background work.

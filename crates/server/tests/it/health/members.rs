@@ -6,8 +6,18 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
-use super::{WAIT, aging, come, come_while, restart_with, small};
+use super::{WAIT, aging, come, come_while, finding_of, restart_with, small};
 use crate::harness::{Cluster, Settings, done, err, eventually, on_a_terminal, torc};
+
+#[test]
+fn a_node_that_has_stopped_cleanly_is_down_and_not_slow() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster[2].stop();
+    eventually("it is down", WAIT, || {
+        finding_of(&cluster[0], &table::MEMBER_DOWN).is_some()
+    });
+    assert_eq!(finding_of(&cluster[0], &table::PEER_AVOIDED), None);
+}
 
 /// `cluster status` headed such a cluster "settled".
 #[test]
