@@ -11,6 +11,8 @@ use super::status::backlog_text;
 use super::{Session, typed, values};
 use crate::config::ByteSize;
 
+const NO_CEILING: &str = "--rate 1GiB lifts the ceiling";
+
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Work {
@@ -60,12 +62,20 @@ pub struct AdminArgs {
     run: bool,
 
     /// Most bytes a second: 4MiB, 500kB or a number; 1GiB lifts the ceiling
-    #[arg(long, value_name = "SIZE", value_parser = values::rate)]
+    #[arg(long, value_name = "SIZE", value_parser = ceiling)]
     rate: Option<ByteSize>,
+}
+
+fn ceiling(text: &str) -> Result<ByteSize, String> {
+    values::rate(text).map_err(|why| format!("{why}; {NO_CEILING}"))
 }
 
 /// Changes what the flags name, and prints the settings in force and the backlog.
 pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
+    if args.rate == Some(ByteSize(0)) {
+        let message = format!("--rate can't be 0; --pause stops the work, and {NO_CEILING}");
+        return Err(Failure::local("bad_request", message));
+    }
     let change = PaceBody {
         paused: (args.pause || args.resume).then_some(args.pause),
         bytes_per_second: args.rate.map(|rate| rate.0),

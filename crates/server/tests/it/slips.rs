@@ -177,6 +177,10 @@ fn times_and_sizes_take_units() {
         "{left:?}"
     );
     assert_eq!(json("admin scrub --rate 5M/s --json")["bytes_per_second"], 5_000_000);
+    for rate in ["0", "none"] {
+        let told = err(&run(&cluster, &format!("admin scrub --rate {rate}")));
+        assert!(told.contains("--rate 1GiB lifts the ceiling"), "{told}");
+    }
     done(&run(&cluster, "lock acquire a --ttl 100ms"));
     done(&run(&cluster, "lock acquire a --wait 1m"));
     done(&run(
