@@ -19,7 +19,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreReply};
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
-use crate::site::background::{TRANSFERS_FLOOR, microseconds_at, page_at};
+use crate::site::background::{REMOVAL_PARTS, TRANSFERS_FLOOR, microseconds_at, page_at};
 
 /// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 250;
@@ -27,8 +27,6 @@ const PAGE_RECORDS_MAX: u32 = 250;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// The least that a page with a successor costs: it may be short because the store has passed many tombstones.
 const PAGE_COST_BYTES_MIN: u64 = 16 << 10;
-/// Removing a record costs its weight divided by this.
-const REMOVAL_PARTS: u64 = 2;
 /// Most pages whose removal is not durable yet.
 const REMOVING_MAX: usize = 8;
 /// How soon to check whether a page is removed, in milliseconds.

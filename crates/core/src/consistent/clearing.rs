@@ -12,12 +12,10 @@ use crate::base::time::Time;
 use crate::consistent::{bucket_of, records};
 use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
 use crate::site::Site;
-use crate::site::background::{BUDGET_MAX, microseconds_at, page_at};
+use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
 
 /// The log's head during the removal.
 pub(crate) const CLEARING: &[u8] = &[0];
-/// Removing a record costs its weight divided by this.
-const REMOVAL_PARTS: u64 = 2;
 
 #[derive(Debug)]
 pub(crate) struct Clearing {

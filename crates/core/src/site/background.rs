@@ -24,6 +24,8 @@ const SCRUB_FLOOR: u64 = 512 << 10;
 const GC_DOUBLINGS_MAX: u64 = 3;
 /// The rate of a scrub that is in no hurry, in bytes a second.
 const SCRUB_LEISURE: u64 = 4 << 20;
+/// Removing a record costs its weight divided by this.
+pub(crate) const REMOVAL_PARTS: u64 = 2;
 
 /// A page holds what its work may do in this part of a second.
 const PAGES_PER_SECOND: u64 = 64;

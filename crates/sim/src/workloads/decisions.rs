@@ -26,7 +26,7 @@ impl Run {
         let member = self.decisions_rng.index(self.world.hosts.len());
         // Elsewhere the operator has change requests, and these would make most of them stale.
         if self.world.setup.ring.is_none() {
-            self.propose(host, member, &address);
+            self.propose(host, member, |member| member.address = address.into());
         }
         self.remember()
     }
@@ -38,18 +38,9 @@ impl Run {
             return;
         }
         let host = self.decisions_rng.index(self.world.hosts.len());
-        let Some(known) = self.world.cluster_at(host) else {
-            return;
-        };
-        let next = known.members().find(|(_, member)| member.features & UPKEEP == 0);
-        if let Some((id, member)) = next {
-            let member = Member {
-                features: member.features | UPKEEP,
-                ..member.clone()
-            };
-            let expected = known.epoch();
-            let command = Command::Describe { expected, id, member };
-            self.world.step(host, Input::Propose(Box::new(command)));
+        let next = |known: &Cluster| known.members().position(|(_, member)| member.features & UPKEEP == 0);
+        if let Some(member) = self.world.cluster_at(host).and_then(next) {
+            self.propose(host, member, |member| member.features |= UPKEEP);
         }
     }
 
@@ -77,17 +68,15 @@ impl Run {
         Ok(())
     }
 
-    fn propose(&mut self, host: usize, member: usize, address: &str) {
+    fn propose(&mut self, host: usize, member: usize, change: impl FnOnce(&mut Member)) {
         let Some(known) = self.world.cluster_at(host) else {
             return;
         };
         let Some((id, member)) = known.members().nth(member) else {
             return;
         };
-        let member = Member {
-            address: address.into(),
-            ..member.clone()
-        };
+        let mut member = member.clone();
+        change(&mut member);
         let expected = known.epoch();
         let command = Command::Describe { expected, id, member };
         self.world.step(host, Input::Propose(Box::new(command)));
@@ -109,7 +98,7 @@ impl Run {
             let running = (drawn..hosts)
                 .chain(0..drawn)
                 .find(|host| self.world.cluster_at(*host).is_some());
-            self.propose(running.unwrap_or(drawn), 0, LAST);
+            self.propose(running.unwrap_or(drawn), 0, |member| member.address = LAST.into());
             self.go_on_for(2_000_000)?;
             let known: Vec<Option<&Cluster>> = self
                 .world
