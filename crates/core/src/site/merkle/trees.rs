@@ -1,7 +1,6 @@
 //! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot,
 //! a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page
-//! is read counts in the state it has when the page arrives. After the drop of a bucket, a tree is back as soon as either
-//! the scan or the cleanup of that bucket has ended.
+//! is read counts in the state it has when the page arrives.
 //!
 //! ```text
 //! uncounted ──scan, page by page──▶ counted ──commit durable: leaf ^= h(old) ^ h(new)──▶ counted
@@ -78,7 +77,8 @@ pub struct Trees {
     counted: BTreeMap<TreeId, Tree>,
     uncounted: BTreeSet<TreeId>,
     stale: BTreeSet<(TreeId, u16)>,
-    /// Some of the uncounted trees, as they were before a bucket was dropped.
+    /// Uncounted trees as they were before the drop of a bucket. One is back when that bucket's cleanup ends, unless
+    /// its scan ends first.
     outdated: OutdatedTrees,
     /// The records of the tree of each group that was counted last.
     records_per_tree: BTreeMap<TreeSet, usize>,
