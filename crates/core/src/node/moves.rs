@@ -41,9 +41,13 @@ impl Node {
         {
             self.site.dropped.insert(bucket.id, bucket.storage);
             self.site.generations.retain(|place, _| place.1 != bucket.id);
-            ring.partitions()
-                .all()
-                .for_each(|partition| self.take_up((partition, bucket.id)));
+            for place in ring.partitions().all().map(|partition| (partition, bucket.id)) {
+                // A replica that was being cleaned up or rebuilt has lost records of which its tree was not told.
+                if !self.site.replica_states.is_complete(place) {
+                    self.site.trees.forget(place);
+                }
+                self.take_up(place);
+            }
         }
         let mut parts = ring.cluster().parts();
         let are_others_copying = parts.any(|part| is_copied_by_other(self.site.id, part));

@@ -169,6 +169,11 @@ impl Trees {
         self.groups.get(&bucket).copied()
     }
 
+    /// The same, or the group of a dropped bucket whose records are still in outdated trees.
+    fn group_in_trees(&self, bucket: BucketId) -> Option<TreeSet> {
+        self.group(bucket).or_else(|| self.outdated.group(bucket))
+    }
+
     #[must_use]
     pub fn groups(&self) -> BTreeSet<TreeSet> {
         self.groups.values().copied().collect()
@@ -187,7 +192,7 @@ impl Trees {
         of_group.map(|id| id.partition)
     }
 
-    /// The partitions whose trees of a group are not.
+    /// The partitions whose trees of a group are not counted.
     pub(crate) fn uncounted_of(&self, group: TreeSet) -> impl Iterator<Item = PartitionId> {
         let of_group = self.uncounted.iter().filter(move |id| id.group == group);
         of_group.map(|id| id.partition)
@@ -215,7 +220,7 @@ impl Trees {
     /// What a commit changes, if the record is in a tree. `new` of `None`: it is removed.
     #[must_use]
     pub(crate) fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
-        let group = self.group(key.bucket()).or_else(|| self.outdated.group(key.bucket()))?;
+        let group = self.group_in_trees(key.bucket())?;
         if active(Mutant::LeafForgetsDeletes) && new.is_some_and(Record::is_tombstone) {
             return None;
         }
@@ -321,7 +326,9 @@ impl Trees {
 
     /// Invalidates the tree of a place, so that it is rebuilt.
     pub fn forget(&mut self, (partition, bucket): Place) {
-        let Some(group) = self.group(bucket) else { return };
+        let Some(group) = self.group_in_trees(bucket) else {
+            return;
+        };
         let id = TreeId { partition, group };
         if self.counted.remove(&id).is_some() {
             self.uncounted.insert(id);
