@@ -63,7 +63,7 @@ fn the_groups_of_a_node_share_the_pace_of_transfers() {
 #[test]
 fn a_short_transfer_does_not_wait_for_the_end_of_long_ones() {
     // Each page is followed by the longest pause, of two seconds.
-    let (mut cluster, away) = transferring(5, 3_000, 1);
+    let (mut cluster, away) = transferring(5, 8_000, 1);
     let mut small = Bucket::clone(cluster.ring().catalog().bucket(STRONG).expect("it is there"));
     small.name = "small".into();
     let create = cluster.ring().cluster().to_create(small, Wanted::Copies(3));
