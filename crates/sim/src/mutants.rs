@@ -259,7 +259,6 @@ fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
         Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
             run(access::SEEDS_FROM + seed, 0).violation
         }
-        Mutant::NewLeaderVouches => run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation,
         Mutant::SecretsOnAnyLink => run(access::LATE_RETURN_SEEDS_FROM + seed, 0).violation,
         _ => run(seed, 0).violation,
     }

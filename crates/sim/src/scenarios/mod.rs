@@ -187,6 +187,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
     (Mutant::SlowPageGivenUp, slow_links::each_page_of_a_snapshot_takes_long),
     (Mutant::FoundedChildReplaced, splits::a_reassignment_comes_too_late),
+    (Mutant::NewLeaderVouches, stale_reads::all_members_lose_power),
     (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
     (
         Mutant::QuiescentTimeUnsaved,

@@ -1,12 +1,15 @@
-//! How long a follower answers stale reads once it hears no leader.
+//! When a follower answers stale reads: for how long once it hears no leader, and how soon under a new one.
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::Options;
-use torc_redis::Reply;
+use torc_core::model::outcome::Outcome;
+use torc_redis::{RedisReplies, Reply};
 
 use crate::scenarios::set::{Set, id};
+use crate::world::disk::SyncMode;
+use crate::world::lifecycle::Death;
 
 const STRONG: BucketId = BucketId(1);
 
@@ -42,4 +45,36 @@ pub(crate) fn a_follower_is_cut_off(seed: u64) {
         .for_each(|(from, to)| set.world.network.repair(from, to));
     set.pass_ms(10_000);
     assert_eq!(ask(&mut set, follower, b"GET"), Some(Reply::Bulk("2".into())));
+}
+
+/// The last write is left only in the logs. A new leader does not know that it is committed until its own first entry
+/// is, and slow syncs delay that.
+pub(crate) fn all_members_lose_power(seed: u64) {
+    const DOWN_MS: u64 = 2 * STALE_MS_MAX;
+    let mut set = Set::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
+    let options = Options {
+        stale: true,
+        ..Options::default()
+    };
+    for count in 1..=2 {
+        set.pass_ms(1_000);
+        let counted = set.call(0, STRONG, &[b"INCR", b"n"], options);
+        assert_eq!(counted, Some(Reply::Integer(count)));
+    }
+    (0..3).for_each(|host| set.world.kill(host, Death::Machine, DOWN_MS * 1_000));
+    set.pass_ms(DOWN_MS + 1);
+    set.outcomes.clear();
+    for host in &mut set.world.hosts {
+        host.disk.mode = SyncMode::Slow(100_000);
+    }
+    for turn in 0..400 {
+        set.begin_call(turn % 3, STRONG, &[b"GET", b"n"], options);
+        set.pass_ms(20);
+    }
+    let replies = Vec::from_iter(set.outcomes.values().filter_map(|outcome| match outcome {
+        Outcome::Replies(replies, _) => replies.decode()?.pop(),
+        _ => None,
+    }));
+    assert!(!replies.is_empty(), "no read was answered");
+    assert_eq!(replies.iter().find(|reply| **reply != Reply::bulk("2")), None);
 }
