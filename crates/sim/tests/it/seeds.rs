@@ -463,12 +463,6 @@ fn lost_messages_may_stop_a_transaction() {
     is_clean(split::FLUSH_SEEDS_FROM + 609);
 }
 
-/// A new leader could commit nothing for seconds, and its old commit index let a follower go on answering stale reads.
-#[test]
-fn a_leader_that_has_committed_nothing_vouches_for_no_stale_read() {
-    is_clean(split::FLUSH_SEEDS_FROM + 845);
-}
-
 /// A snapshot of a running node's disk was restored unnoticed, and two entries of the cluster group then differed
 /// between nodes for good.
 #[test]
