@@ -45,10 +45,16 @@ impl Run {
     }
 
     /// A run about an upgrade that never had one would prove nothing. Those with the hot-key workload have neither
-    /// tombstone GC nor an upgrade.
+    /// tombstone GC nor an upgrade. The nodes are asked, not the world's ring: that keeps the highest epoch ever seen,
+    /// and a lone node whose old disk is restored decides anew below it.
     pub(crate) fn check_upgraded(&self) -> Result<(), Violation> {
         let is_upgrading = UPGRADING_SEEDS.contains(&self.world.setup.seed) && self.world.setup.tombstone_gc.is_some();
-        if is_upgrading && !self.world.ring.cluster().has_feature(UPKEEP) {
+        let is_upgraded = |host| {
+            self.world
+                .cluster_at(host)
+                .is_some_and(|known| known.has_feature(UPKEEP))
+        };
+        if is_upgrading && !self.world.standing(Standing::Wanted).all(is_upgraded) {
             return Violation::new("agreement", "the members were never upgraded".into());
         }
         Ok(())

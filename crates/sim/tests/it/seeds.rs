@@ -476,3 +476,11 @@ fn nodes_whose_cluster_states_have_diverged_take_the_leaders() {
 fn a_backup_of_tables_is_compared_with_groups_at_rest() {
     is_clean(7_000_004_966);
 }
+
+/// A lone node was upgraded after its old disk had been restored, at an epoch below one that it had reached before.
+/// The check of the upgrade looked at the cluster of the highest epoch, and so missed it.
+#[test]
+fn an_upgrade_after_the_restore_of_a_lone_node_counts() {
+    is_clean(200_000_346);
+    is_clean(200_000_870);
+}
