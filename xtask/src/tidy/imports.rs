@@ -111,7 +111,7 @@ fn expand_one(code: &str, start: usize, end: usize, prefix: &str, module: &[Stri
 }
 
 /// The module that a file is, below the crate: `crates/core/src/hints/deliver.rs` is `["hints", "deliver"]`.
-fn module_of(path: &str) -> Vec<String> {
+pub fn module_of(path: &str) -> Vec<String> {
     let Some((_, inside)) = path.split_once("src/") else {
         return Vec::new();
     };

@@ -3,6 +3,7 @@
 //! Every rule is a function from the tree to the places that break it, each with its fix. A warning is printed; only
 //! an error fails the run. The tests show each rule a tree that breaks it.
 
+mod circles;
 mod dependencies;
 mod documents;
 mod imports;
@@ -102,6 +103,7 @@ pub fn run(root: &Path) -> anyhow::Result<()> {
 /// Every violation in the tree, in the order of its files.
 pub fn check(tree: &[Source]) -> Vec<Violation> {
     let rules = [
+        circles::check,
         dependencies::check,
         layers::check,
         layout::check,
