@@ -9,13 +9,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::events::KeyChange;
-use crate::head::Head;
-use crate::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
-use crate::names::{self, Name};
-use crate::slots::SLOTS;
-use crate::sweep::{follow_latest_note, follow_notes_now, has_notes};
-use crate::tx::{Traces, Tx, Walk};
+use crate::expiry::sweep::{follow_latest_note, follow_notes_now, has_notes};
+use crate::model::events::KeyChange;
+use crate::model::head::Head;
+use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::model::names::{self, Name};
+use crate::model::slots::SLOTS;
+use crate::state::leader::Traces;
+use crate::tx::Tx;
+use crate::tx::walk::Walk;
 
 /// One key in so many of a sample may be evicted. Redis takes as many.
 const SAMPLES_PER_KEY: u64 = 5;

@@ -8,15 +8,17 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::answers::CallId;
+use crate::coordinator::routing::directory::Plan;
 use crate::database::{self, Coroutine};
-use crate::error::{Error, Result};
-use crate::feed::{FEED_LANGUAGE, FeedLanguage, Write};
-use crate::groups::{GROUP_LANGUAGE, GroupLanguage, Plan};
-use crate::job::Job;
+use crate::expiry::trims::Trim;
+use crate::feed::language::{FEED_LANGUAGE, FeedLanguage};
 use crate::kv::ListedPage;
-use crate::names::Name;
-use crate::trims::Trim;
+use crate::model::answers::CallId;
+use crate::model::error::{Error, Result};
+use crate::model::feed::entries::Write;
+use crate::model::job::Job;
+use crate::model::names::Name;
+use crate::participant::language::{GROUP_LANGUAGE, GroupLanguage};
 use crate::tx::Tx;
 
 /// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.

@@ -10,12 +10,13 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Result;
-use crate::feed::Write;
-use crate::limits::PAGE_RECORDS_MAX;
-use crate::names::{self, lasting};
-use crate::page::Range;
-use crate::tx::{Tx, Walk};
+use crate::model::error::Result;
+use crate::model::feed::entries::Write;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, lasting};
+use crate::model::page::Range;
+use crate::tx::Tx;
+use crate::tx::walk::Walk;
 
 /// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
 pub const SCRIPTS_KEPT_MAX: u64 = 10_000;

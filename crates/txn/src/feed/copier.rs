@@ -6,11 +6,11 @@
 
 use bytes::Bytes;
 
-use crate::feed::calls::page_of;
-use crate::feed::{Call, Mark, Position, Record, Records, Refusal};
-use crate::job::{Job, Replies};
+use crate::feed::{Position, Record, Records};
+use crate::model::feed::calls::{Call, Mark, Refusal, page_of};
+use crate::model::job::{Job, Replies};
+use crate::model::names::Name;
 use crate::mutants::{Mutant, active};
-use crate::names::Name;
 
 #[derive(Clone, Debug)]
 pub struct Copier {

@@ -4,18 +4,19 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::feed::calls::{Call, Mark, Refusal, encode_page};
-use crate::feed::entries::writes_in;
 use crate::feed::{PAGE_BYTES, Position, SIGNAL, Topic};
-use crate::job::Job;
 use crate::language::{Language, LanguageId};
-use crate::limits::PAGE_RECORDS_MAX;
+use crate::model::error::{Error, Result};
+use crate::model::feed::calls::{Call, Mark, Refusal, encode_page};
+use crate::model::feed::entries::writes_in;
+use crate::model::job::Job;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::model::page::Page;
+use crate::model::root::{Restored, Root};
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Name};
-use crate::page::Page;
-use crate::root::{Restored, Root};
-use crate::tx::{State, Tx};
+use crate::state::leader::State;
+use crate::tx::Tx;
 
 pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
 /// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its

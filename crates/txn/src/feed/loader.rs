@@ -6,9 +6,10 @@
 
 use bytes::Bytes;
 
-use crate::feed::entries::{Payload, put_write};
-use crate::feed::{Call, Mark, Record, Refusal};
-use crate::limits::ITEM_BYTES;
+use crate::feed::Record;
+use crate::model::feed::calls::{Call, Mark, Refusal};
+use crate::model::feed::entries::{Payload, put_write};
+use crate::model::limits::ITEM_BYTES;
 
 /// A batch of pages is full at so many bytes. It is small, because a client's job may have to wait for it.
 const PAGES_BYTES: usize = 32 << 10;

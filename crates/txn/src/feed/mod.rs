@@ -6,38 +6,30 @@
 //!
 //! A reader gets every record from its position on, or [`Refusal::TooOld`]: the *floor* rises in the job that deletes.
 
-mod calls;
-mod copier;
-mod entries;
-mod language;
-mod loader;
-mod trimming;
-mod watcher;
-mod writing;
+pub(crate) mod copier;
+pub(crate) mod language;
+pub(crate) mod loader;
+pub(crate) mod trimming;
+pub(crate) mod watcher;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use calls::encode_page;
-pub use calls::{Call, Checkpoint, Mark, Opening, Refusal};
-pub use copier::{Copied, Copier};
-pub(crate) use entries::continued;
-pub use entries::{Write, Written, put_write, take_write, writes_in};
-pub use language::FEED_LANGUAGE;
-pub(crate) use language::{FeedLanguage, RESTORE_STEP, is_due, page};
-pub use loader::Loader;
-pub(crate) use trimming::trim;
-pub use watcher::{Change, Commit, Watcher};
-pub(crate) use writing::Fed;
-
-use crate::codec::{Reader, put_number};
-use crate::error::{Error, Result};
-use crate::limits::PAGE_RECORDS_MAX;
+use crate::model::codec::{Reader, put_number};
+use crate::model::error::{Error, Result};
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
+use crate::model::step::Moment;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Name};
-use crate::page::Range;
-use crate::step::Moment;
 use crate::tx::Tx;
+
+pub use crate::model::feed::calls::{Call, Checkpoint, Mark, Opening, Refusal};
+pub use crate::model::feed::entries::{Write, Written, put_write, take_write, writes_in};
+pub use copier::{Copied, Copier};
+pub use language::FEED_LANGUAGE;
+pub use loader::Loader;
+pub use watcher::{Change, Commit, Watcher};
 
 /// ```text
 /// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | group's time | calendar | payload
@@ -100,11 +92,11 @@ impl Topic {
         names::topic(self.0)
     }
 
-    fn name_at(self, position: Position) -> Name {
+    pub(crate) fn name_at(self, position: Position) -> Name {
         names::feed_record(self.0, position.revision, position.part)
     }
 
-    fn from(self, position: Position, records_max: u32) -> Range {
+    pub(crate) fn from(self, position: Position, records_max: u32) -> Range {
         let end = self.name_at(Position::after(u64::MAX));
         Range::forwards(self.name_at(position), end, records_max)
     }
@@ -159,7 +151,7 @@ impl Record {
     }
 }
 
-fn header(time_ms: u64, wall_ms: u64) -> Vec<u8> {
+pub(crate) fn header(time_ms: u64, wall_ms: u64) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);
     out.push(VERSION);
     put_number(&mut out, time_ms);
@@ -168,7 +160,7 @@ fn header(time_ms: u64, wall_ms: u64) -> Vec<u8> {
 }
 
 impl TopicState {
-    fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = vec![VERSION];
         put_number(&mut out, self.floor);
         put_number(&mut out, self.swept);
@@ -176,7 +168,7 @@ impl TopicState {
         out.into()
     }
 
-    fn decode(record: &Bytes) -> Option<Self> {
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
         reader.byte().filter(|&version| version == VERSION)?;
         Some(Self {

@@ -5,14 +5,14 @@
 //! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
 //! The stub's wall clock reading is that of its dropping.
 
-use crate::backlog::TimeIndex;
-use crate::error::Result;
 use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
-use crate::limits::PAGE_RECORDS_MAX;
+use crate::model::error::Result;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
+use crate::model::step::Moment;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Name};
-use crate::page::Range;
-use crate::step::Moment;
+use crate::state::background::backlog::TimeIndex;
 use crate::tx::Tx;
 
 /// The longest rest of the sweep once it has been through all topics, in milliseconds.

@@ -3,12 +3,13 @@
 
 use bytes::Bytes;
 
-use crate::feed::entries::{CONTINUES, Entry, FLUSHES, Payload};
-use crate::feed::{Call, Position, Records, Refusal};
-use crate::head::Head;
-use crate::job::{Job, Replies};
+use crate::feed::{Position, Records};
+use crate::model::feed::calls::{Call, Refusal};
+use crate::model::feed::entries::{CONTINUES, Entry, FLUSHES, Payload};
+use crate::model::head::Head;
+use crate::model::job::{Job, Replies};
+use crate::model::names;
 use crate::mutants::{Mutant, active};
-use crate::names;
 
 /// What one command, transaction or script has done to keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

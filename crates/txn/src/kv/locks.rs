@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::error::Result;
-use crate::head::{Head, Kind};
 use crate::kv::new_string;
+use crate::model::error::Result;
+use crate::model::head::{Head, Kind};
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 

@@ -1,15 +1,17 @@
 //! Typed operations on strings: get, put, delete and list, with revisions, conditions and request ids; and locks.
 //! A language runs each of them within [`Tx::operation`].
 
-mod locks;
-mod requests;
+pub(crate) mod locks;
+pub(crate) mod requests;
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::head::{Head, Kind};
-use crate::limits::{CONDITION_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX};
-use crate::tx::{Heads, Tx};
+use crate::kv::requests::Request;
+use crate::model::error::{Error, Result};
+use crate::model::head::{Head, Kind};
+use crate::model::limits::{CONDITION_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX};
+use crate::tx::Tx;
+use crate::tx::heads::Heads;
 
 pub use locks::{lock, renew, unlock};
 
@@ -143,7 +145,7 @@ async fn change(tx: &Tx, write: Write<'_>, value: Option<Value<'_>>) -> Result<W
     {
         return Err(Error::Malformed);
     }
-    let request = requests::Request::of(write, value);
+    let request = Request::of(write, value);
     if let Some(request) = &request
         && let Some(first) = request.first_result(tx).await?
     {

@@ -8,12 +8,12 @@
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-use crate::answers::{Answer, AnswerKind};
-use crate::codec::{Reader, put_number};
-use crate::error::{Error, Result};
-use crate::job::Replies;
 use crate::kv::{Value, Write, Written};
-use crate::names::{self, Name};
+use crate::model::answers::{Answer, AnswerKind};
+use crate::model::codec::{Reader, put_number};
+use crate::model::error::{Error, Result};
+use crate::model::job::Replies;
+use crate::model::names::{self, Name};
 use crate::tx::Tx;
 
 pub(crate) struct Request {

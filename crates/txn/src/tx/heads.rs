@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX, PIPELINE_BYTES};
-use crate::names::{self, Name};
-use crate::slots::SLOTS;
-use crate::tx::{Tx, Walk};
+use crate::model::error::{Error, Result};
+use crate::model::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX, PIPELINE_BYTES};
+use crate::model::names::{self, Name};
+use crate::model::slots::SLOTS;
+use crate::tx::Tx;
+use crate::tx::walk::Walk;
 
 /// The keys of one page, with the records of their heads.
 pub struct Heads {

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::events::KeyChange;
-use crate::head::{Expiry, Head, Kind};
-use crate::limits::KEY_BYTES_MAX;
-use crate::names::{self, Name};
-use crate::root::GENERATIONS;
-use crate::slots::slot_of;
+use crate::model::error::{Error, Result};
+use crate::model::events::KeyChange;
+use crate::model::head::{Expiry, Head, Kind};
+use crate::model::limits::KEY_BYTES_MAX;
+use crate::model::names::{self, Name};
+use crate::model::root::GENERATIONS;
+use crate::model::slots::slot_of;
+use crate::state::leader::{Traces, cost};
 use crate::tx::Tx;
-use crate::tx::state::{Traces, cost};
 
 impl Tx {
     /// The head of a key. A key that has expired is deleted first.

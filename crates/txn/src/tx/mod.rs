@@ -3,13 +3,16 @@
 //! Each `await` may yield a step to the driver. It may also be the job's last: an aborted job is dropped, and its
 //! writes are rolled back. So languages handle neither failed reads nor the limit on writes.
 
-mod heads;
-mod job;
-mod keys;
-mod last_page;
-mod state;
-mod walk;
-mod writes;
+pub(crate) mod changed_keys;
+pub(crate) mod heads;
+pub(crate) mod keys;
+pub(crate) mod operations;
+pub(crate) mod scope;
+pub(crate) mod size;
+pub(crate) mod statistics;
+pub(crate) mod steady_calendar;
+pub(crate) mod walk;
+pub(crate) mod watch;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::poll_fn;
@@ -18,18 +21,14 @@ use std::task::Poll;
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
 use crate::language::Languages;
-use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
-use crate::names::{Name, mixed};
-use crate::page::{Direction, Page, Range};
-use crate::step::{Given, Moment, Step};
-
-pub use heads::Heads;
-use last_page::LastPage;
-use state::cost;
-pub(crate) use state::{Savepoint, State, Traces};
-pub use walk::Walk;
+use crate::model::error::{Error, Result};
+use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
+use crate::model::names::{Name, mixed};
+use crate::model::page::{Direction, Page, Range};
+use crate::model::step::{Given, Moment, Step};
+use crate::state::job::last_page::LastPage;
+use crate::state::leader::{State, cost};
 
 /// The running job's access to records.
 pub struct Tx {

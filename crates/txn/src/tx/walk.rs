@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::limits::PAGE_RECORDS_MAX;
-use crate::names::{self, Name};
-use crate::page::Range;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
 use crate::tx::Tx;
 
 /// Reads a range. Each page is twice as long as the one before. Writes do not change the page that it holds.

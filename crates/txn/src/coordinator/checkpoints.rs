@@ -1,0 +1,167 @@
+//! Brings all groups to one revision without a lock, to begin a watch or to make a [`Checkpoint`].
+//!
+//! A checkpoint takes three steps. All groups close a revision, its *start*. Only then are they asked for their
+//! revisions: none has reached the next higher one, its *since*, before the start was closed. At last all rise to that,
+//! so that whatever they hand out from then on has this checkpoint.
+
+use crate::coordinator::task::Link;
+use crate::model::feed::calls::{Checkpoint, Opening, Refusal};
+use crate::model::slots::SlotRange;
+use crate::mutants::{Mutant, active};
+use crate::participant::checkpoints::{Alignment, Standing};
+use crate::protocol::requests::{NUMBER_MAX, Reply, Request};
+
+/// The pause while a writer's lock keeps a revision open, in milliseconds. It doubles up to the next one.
+const LOCKED_MS: u64 = 2;
+/// The pause after a group has not served, so that the others are not asked in a loop.
+const UNSERVED_MS: u64 = 200;
+
+pub(crate) enum Setback {
+    /// Another attempt may succeed.
+    Again,
+    Refused(Refusal),
+}
+
+/// See [`Call::Open`](crate::model::feed::calls::Call::Open).
+pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, Setback> {
+    let keep = Alignment {
+        kept_ms,
+        ..Alignment::default()
+    };
+    let mut all = close(link, ask(link, keep).await?).await?;
+    // Groups never merge, so this one has handed out all revisions.
+    if link.map().ranges().count() == 1 {
+        return Ok(Opening::at(all.closed));
+    }
+    // The feed is new, or has lost what the last checkpoint needs.
+    if all.latest.start < all.floor {
+        all = checkpoint(link, all).await?;
+    }
+    Ok(Opening {
+        revision: all.closed,
+        checkpoint: all.extended().unwrap_or(all.latest),
+    })
+}
+
+/// See [`Call::Rewind`](crate::model::feed::calls::Call::Rewind).
+pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, Setback> {
+    match link.call(link.map().group_of(0), &Request::Rewind(revision)).await {
+        Some(Reply::Checkpoint(checkpoint)) if checkpoint.since <= revision => Ok(checkpoint),
+        other => Err(setback(link, other).await),
+    }
+}
+
+/// Makes a checkpoint, unless another node has just begun one. If it fails, the group asks again.
+pub(crate) async fn in_turn(link: &Link) -> Result<(), Setback> {
+    if link.call(link.map().group_of(0), &Request::Turn).await == Some(Reply::Done) {
+        let all = close(link, ask(link, Alignment::default()).await?).await?;
+        checkpoint(link, all).await?;
+    }
+    Ok(())
+}
+
+/// Sees to it that a watch from a revision that is handed out next shows no change that is already over.
+pub(crate) async fn cover_all(link: &Link) -> Result<(), Setback> {
+    let mut all = close(link, ask(link, Alignment::default()).await?).await?;
+    if all.extended().is_none() {
+        all = checkpoint(link, all).await?;
+    }
+    // If nothing was written meanwhile, the watch needs no record from before it has turned the feed on.
+    if all.extended().is_some_and(|extended| extended != all.latest) {
+        checkpoint(link, all).await?;
+    }
+    Ok(())
+}
+
+impl Standing {
+    /// The latest checkpoint with a later start, if nothing has changed since its own.
+    fn extended(&self) -> Option<Checkpoint> {
+        (self.changed <= self.latest.start).then_some(Checkpoint {
+            start: self.latest.start.max(self.closed),
+            ..self.latest
+        })
+    }
+}
+
+async fn checkpoint(link: &Link, all: Standing) -> Result<Standing, Setback> {
+    let checkpoint = match all.extended() {
+        Some(extended) => extended,
+        None => {
+            let later = ask(link, Alignment::default()).await?;
+            let is_hasty = active(Mutant::CheckpointTooEarly);
+            Checkpoint {
+                since: if is_hasty { all.closed } else { later.revision + 1 },
+                start: all.closed,
+            }
+        }
+    };
+    let alignment = Alignment {
+        kept_ms: 0,
+        revision_min: checkpoint.since,
+        checkpoint: Some(checkpoint),
+    };
+    let mut all = ask(link, alignment).await?;
+    if all.closed < checkpoint.since {
+        all.revision = checkpoint.since;
+        all = close(link, all).await?;
+    }
+    Ok(all)
+}
+
+/// Goes on until all groups have closed the highest revision that one of them had.
+async fn close(link: &Link, mut all: Standing) -> Result<Standing, Setback> {
+    let rise = Alignment {
+        revision_min: all.revision,
+        ..Alignment::default()
+    };
+    let mut pause_ms = 0;
+    while all.closed < rise.revision_min {
+        if link.is_cancelled() {
+            return Err(Setback::Again);
+        }
+        link.sleep(pause_ms).await;
+        pause_ms = (2 * pause_ms).clamp(LOCKED_MS, UNSERVED_MS);
+        all = ask(link, rise).await?;
+    }
+    Ok(all)
+}
+
+async fn ask(link: &Link, alignment: Alignment) -> Result<Standing, Setback> {
+    let groups = Vec::from_iter(link.map().ranges());
+    let replies = link.call_all(groups.iter().map(|(group, _)| (*group, Request::Align(alignment))));
+    let mut all = Standing {
+        slots: SlotRange::ALL,
+        revision: 0,
+        closed: u64::MAX,
+        changed: 0,
+        floor: 0,
+        latest: Checkpoint::default(),
+    };
+    for ((group, mapped), reply) in groups.iter().zip(replies.await) {
+        match reply {
+            Some(Reply::Standing(own)) if own.slots != *mapped => {
+                link.on_moved(*group, own.slots.end).await;
+                return Err(Setback::Again);
+            }
+            Some(Reply::Standing(own)) if own.revision < NUMBER_MAX => {
+                all.revision = all.revision.max(own.revision);
+                all.closed = all.closed.min(own.closed);
+                all.changed = all.changed.max(own.changed);
+                all.floor = all.floor.max(own.floor);
+                if mapped.first == 0 {
+                    all.latest = own.latest;
+                }
+            }
+            other => return Err(setback(link, other).await),
+        }
+    }
+    Ok(all)
+}
+
+async fn setback(link: &Link, reply: Option<Reply>) -> Setback {
+    if let Some(Reply::Refused(refusal)) = reply {
+        return Setback::Refused(refusal);
+    }
+    link.sleep(UNSERVED_MS).await;
+    Setback::Again
+}

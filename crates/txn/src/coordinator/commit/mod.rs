@@ -1,0 +1,321 @@
+//! The coordinator of a transaction, at the client's node: it locks, runs the job on records that it fetches, and ends
+//! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the
+//! home.
+//!
+//! It asks all groups at once and without waiting. If one is busy, it keeps only the locks on lower slots and waits for
+//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps
+//! the lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
+
+pub(crate) mod fetcher;
+pub(crate) mod passing_locks;
+pub(crate) mod script_copies;
+pub(crate) mod transaction;
+
+use std::rc::Rc;
+
+use crate::coordinator::recovery::tell_commit;
+use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::coordinator::task::{Link, Report, TIMEOUT_MS};
+use crate::model::limits::PIPELINE_BYTES;
+use crate::model::root::Feed;
+use crate::model::slots::{SLOTS, SlotRange, Slots};
+use crate::mutants::{Mutant, active};
+use crate::participant::effects::Effects;
+use crate::participant::turns::{Place, Turn};
+use crate::protocol::requests::{Held, Reads, Reply, Request};
+use crate::state::group::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::state::held_locks::Granted;
+
+/// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
+/// them, younger transactions would take them, and it could starve.
+const REPEATS_MAX: u32 = 3;
+
+/// Takes, keeps and ends the locks of one attempt after another.
+pub(crate) struct Coordinator {
+    pub link: Link,
+    /// Instead of the node's.
+    map: Option<Rc<Map>>,
+    refusals: u32,
+    patience_ms: u64,
+    /// When its client began, if it was told, and else when it first asked for locks. The job may have waited long in
+    /// one group before it learnt that it needs others.
+    since_ms: Option<u64>,
+    renewed_ms: u64,
+    /// What the last attempt has left to the next, if it has waited for an element.
+    turn: Option<Turn>,
+    /// Only a job that blocks to take an element has one.
+    place: Option<Place>,
+    /// Above the [round](Wanted::round) of each of its grants.
+    next_round: u32,
+}
+
+/// What came of a two-phase commit.
+#[derive(PartialEq)]
+pub(crate) enum Verdict {
+    /// The other groups have yet to be told.
+    Committed,
+    Aborted,
+    /// The home did not answer.
+    Unknown,
+}
+
+impl Coordinator {
+    pub(crate) fn new(link: Link, since_ms: Option<u64>) -> Self {
+        Self {
+            link,
+            map: None,
+            refusals: 0,
+            patience_ms: PATIENCE_MS,
+            since_ms,
+            renewed_ms: 0,
+            turn: None,
+            place: None,
+            next_round: 0,
+        }
+    }
+
+    /// It asks this group for all slots, whatever the node's map says.
+    pub(crate) fn within(link: Link, group: GroupNumber) -> Self {
+        Self {
+            map: Some(Rc::new(Map::new([(0, group)], false))),
+            ..Self::new(link, None)
+        }
+    }
+
+    fn map(&self) -> Rc<Map> {
+        self.map.clone().unwrap_or_else(|| self.link.map())
+    }
+
+    /// `None` if it holds nothing, and may try again.
+    pub(crate) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
+        let link = self.link.clone();
+        let holds_up_all = mode != Mode::Passing && slots.is_all() && self.map().ranges().count() > 1;
+        let asks_first = holds_up_all && link.shared().moment.has_split_recovery;
+        if asks_first && !passing_locks::all_answer(&link).await {
+            return None;
+        }
+        let mut parts = self.map().share_out(slots);
+        let (turn, began_ms) = (self.turn.take(), link.now_ms());
+        let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
+        let mut granted = Granted {
+            txn,
+            mode,
+            is_bucket: slots.is_all(),
+            grants: Vec::new(),
+            slack_ms: 0,
+            wall_ms: 0,
+        };
+        let since_ms = *self.since_ms.get_or_insert(began_ms);
+        self.renewed_ms = began_ms;
+        let is_passing = mode == Mode::Passing;
+        let mut at_once = if self.refusals == 0 || is_passing {
+            parts.len()
+        } else {
+            1
+        };
+        // A slow link must not fail for ever.
+        let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
+        // All groups have just answered, so it is no dead group that keeps one busy.
+        let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
+        while let Some(asked) = parts.chunks(at_once).next() {
+            let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
+            // Whoever holds up nobody may wait anywhere.
+            let is_patient = asked.len() == 1 || is_passing;
+            let send = |(group, slots): &(GroupNumber, Slots)| {
+                let reads = reads.within(slots, *group == home);
+                let wanted = Wanted {
+                    txn,
+                    mode,
+                    slots: slots.clone(),
+                    age_ms: link.now_ms().saturating_sub(since_ms),
+                    round,
+                };
+                let wait_ms = if is_patient { self.patience_ms } else { 0 };
+                let request = match &self.place {
+                    Some(place) => place.request(wanted, reads, turn.as_ref()),
+                    None => Request::Lock(wanted, reads),
+                };
+                link.send(*group, &request, wait_ms, timeout_ms)
+            };
+            let replies = link.answers(asked.iter().map(send).collect()).await;
+            let (mut has_gap, mut moved) = (false, Vec::new());
+            for ((group, slots), reply) in asked.iter().zip(replies) {
+                match reply {
+                    Some(Reply::Granted(_)) if has_gap && active(Mutant::WaitsInAnyOrder) => {}
+                    // Not `End`: a late copy of that would abort what this attempt prepares there later.
+                    Some(Reply::Granted(grant)) if has_gap => {
+                        let ticket = grant.ticket;
+                        link.tell(*group, &Request::Confirm(Held { txn, ticket }));
+                    }
+                    Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == *slots => {
+                        granted.grants.push((*group, *grant));
+                    }
+                    Some(Reply::Busy) if !is_patient => has_gap = true,
+                    Some(Reply::Busy) if repeats > 0 => {
+                        (repeats, has_gap) = (repeats - 1, true);
+                        self.wait_longer();
+                    }
+                    Some(Reply::Moved(end)) => {
+                        link.report(Report::Narrowed(*group, end));
+                        moved.push((*group, slots.bounds().end - 1));
+                        has_gap = true;
+                    }
+                    other => {
+                        // It may have granted the lock, and then met a damaged record.
+                        if let Some(Reply::Refused(_)) = other {
+                            let is_committed = false;
+                            link.tell(*group, &Request::End { txn, is_committed });
+                        }
+                        (refusal, has_gap) = (Some((*group, other)), true);
+                    }
+                }
+            }
+            if !moved.is_empty() {
+                link.await_map().await;
+            }
+            let map = self.map();
+            let is_map_behind = moved.iter().any(|(group, slot)| map.group_of(*slot) == *group);
+            if refusal.is_some() || is_map_behind || link.is_cancelled() {
+                break;
+            }
+            let first = (granted.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
+            parts = map.share_out(&slots.within(SlotRange { first, end: SLOTS }));
+            at_once = if has_gap { 1 } else { 2 * at_once };
+            round += 1;
+            self.renew(&granted);
+        }
+        self.next_round = round;
+        granted.slack_ms = link.now_ms() - began_ms + 1;
+        if parts.is_empty() {
+            let moment = link.shared().moment;
+            let dates = granted.grants.iter().map(|(_, grant)| grant.wall_ms);
+            let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
+            granted.wall_ms = Feed {
+                wall_ms: latest,
+                ..Feed::default()
+            }
+            .date(&moment);
+            return Some(granted);
+        }
+        self.release(&granted);
+        if let Some(turn) = turn {
+            turn.give_up(&link);
+        }
+        self.refusals += 1;
+        match refusal {
+            Some((_, Some(Reply::Busy))) => {
+                self.wait_longer();
+                link.sleep(1 + link.random() % 20).await;
+            }
+            Some((group, Some(Reply::OutOfTurn))) => self.queue_in(group, slots).await,
+            // It waits for a group that is down while it holds nothing.
+            Some((group, None)) => {
+                let is_committed = false;
+                link.call(group, &Request::End { txn, is_committed }).await;
+                link.sleep(1 + link.random() % 20).await;
+            }
+            _ => link.sleep(1 + link.random() % 20).await,
+        }
+        None
+    }
+
+    /// Waits behind the earlier clients of one group. The next attempt finds that group's lock its own.
+    async fn queue_in(&mut self, group: GroupNumber, slots: &Slots) {
+        let mut parts = self.map().share_out(slots).into_iter();
+        if let Some((place, (_, slots))) = self.place.as_ref().zip(parts.find(|part| part.0 == group)) {
+            let wanted = Wanted {
+                txn: self.link.random(),
+                mode: Mode::Exclusive,
+                slots,
+                age_ms: 0,
+                round: 0,
+            };
+            self.turn = Some(place.queue(&self.link, group, wanted).await);
+            // If it kept its age, it would go before those clients in the other groups' queues for locks.
+            (self.refusals, self.since_ms) = (0, None);
+        }
+    }
+
+    /// The job waits for no element any more.
+    fn leave(&mut self) {
+        if let Some(turn) = self.turn.take() {
+            turn.give_up(&self.link);
+        }
+        if let Some(place) = self.place.take() {
+            place.leave(&self.link);
+        }
+    }
+
+    fn wait_longer(&mut self) {
+        self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
+    }
+
+    /// Keeps the locks from lapsing.
+    pub(crate) fn renew(&mut self, granted: &Granted) {
+        if self.link.now_ms() >= self.renewed_ms + LAPSE_MS / 4 {
+            self.renewed_ms = self.link.now_ms();
+            (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::Renew(granted.txn)));
+        }
+    }
+
+    /// For a transaction that is sure not to commit.
+    pub(crate) fn release(&self, granted: &Granted) {
+        let (txn, is_committed) = (granted.txn, false);
+        (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
+    }
+
+    /// True if a group has yet to be reconciled. It has released the locks then, and has paused.
+    pub(crate) async fn yields_to_reconciling(&self, granted: &Granted) -> bool {
+        let yields = granted.is_unaligned() && self.link.shared().moment.has_split_recovery;
+        if yields {
+            self.release(granted);
+            self.link.sleep(PATIENCE_MS).await;
+        }
+        yields
+    }
+
+    /// `effects` has one for each grant.
+    pub(crate) async fn commit(&mut self, granted: &Granted, effects: Vec<Effects>) -> Verdict {
+        let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
+        let ((home, held), mut effects) = (granted.held(0), effects.into_iter());
+        let own = effects.next().expect("a transaction has a home");
+        let prepare = |(place, effects)| {
+            let (group, held) = granted.held(place);
+            (self.link).send(group, &Request::Prepare { held, home, effects }, 0, TIMEOUT_MS)
+        };
+        let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
+        // Long shares take time to log, in which the home's lock would lapse. A short one is late only if its group is
+        // down, and then the lock should.
+        while is_long && !self.link.end_within(&numbers, LAPSE_MS / 4).await {
+            self.renew(granted);
+        }
+        let replies = self.link.answers(numbers).await;
+        if replies.iter().any(|reply| *reply != Some(Reply::Done)) || self.link.is_cancelled() {
+            self.release(granted);
+            return Verdict::Aborted;
+        }
+        if is_long {
+            self.link.tell(home, &Request::Renew(granted.txn));
+        }
+        self.link.report(Report::InDoubt(true));
+        let (others, effects) = (others_of(granted), own);
+        match self.link.call(home, &Request::Decide { held, others, effects }).await {
+            Some(Reply::Done) => Verdict::Committed,
+            Some(_) => {
+                self.link.report(Report::InDoubt(false));
+                self.release(granted);
+                Verdict::Aborted
+            }
+            None => Verdict::Unknown,
+        }
+    }
+
+    /// The last step after [`Verdict::Committed`]. True if all groups have applied it.
+    pub(crate) async fn finish(&self, granted: &Granted) -> bool {
+        tell_commit(&self.link, granted.txn, granted.held(0).0, &others_of(granted)).await
+    }
+}
+
+fn others_of(granted: &Granted) -> Vec<GroupNumber> {
+    granted.grants.iter().skip(1).map(|(group, _)| *group).collect()
+}

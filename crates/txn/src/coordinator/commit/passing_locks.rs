@@ -1,0 +1,150 @@
+//! Lets a job look at those groups that answer in time. Its locks are [passing](Mode::Passing) ones, so they hold up
+//! nobody and need no order.
+
+use crate::coordinator::routing::map::GroupNumber;
+use crate::coordinator::task::Link;
+use crate::kv::ListedPage;
+use crate::model::slots::{SLOTS, SlotRange, Slots};
+use crate::protocol::requests::{Held, Reads, Reply, Request};
+use crate::state::group::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::state::held_locks::Granted;
+
+/// The pause after a survey has got nothing, in milliseconds.
+const AGAIN_MS: u64 = 20;
+/// A page of SCAN asks so many groups at most. If they have fewer keys than it wants, it is short.
+const SCAN_GROUPS_MAX: usize = 32;
+
+/// For a [scan](ListedPage::Scan), locks the groups from its slot on, up to the first that does not answer. For any
+/// other page, locks all that answer. `None` if it has got none, and may try again.
+pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
+    let (txn, mode, began_ms) = (link.random(), Mode::Passing, link.now_ms());
+    let (is_scan, first) = match page {
+        ListedPage::Scan(first) => (true, first),
+        _ => (false, 0),
+    };
+    let mut parts = link.map().share_out(&SlotRange { first, end: SLOTS }.into());
+    if is_scan {
+        parts.truncate(SCAN_GROUPS_MAX);
+    }
+    let send = |(group, slots): &(GroupNumber, Slots)| {
+        let wanted = Wanted {
+            txn,
+            mode,
+            slots: slots.clone(),
+            age_ms: 0,
+            round: 0,
+        };
+        // The other groups' locks must outlast the wait for this one.
+        let (wait_ms, timeout_ms) = (PATIENCE_MS_MAX / 2, LAPSE_MS / 2);
+        let request = Request::Lock(wanted, Reads::default());
+        if is_scan && slots.bounds().first == first {
+            link.send(*group, &request, wait_ms, timeout_ms)
+        } else {
+            link.send_optional(*group, &request, wait_ms, timeout_ms)
+        }
+    };
+    let replies = link.answers(parts.iter().map(send).collect()).await;
+    let (mut grants, mut has_gap, mut has_moved) = (Vec::new(), false, false);
+    for ((group, slots), reply) in parts.into_iter().zip(replies) {
+        match reply {
+            Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == slots => grants.push((group, *grant)),
+            Some(Reply::Moved(end)) => {
+                link.on_moved(group, end).await;
+                // Otherwise the new group can't be asked yet, and counts as one that does not answer.
+                has_moved |= link.map().group_of(slots.bounds().end - 1) != group;
+                has_gap = true;
+            }
+            _ => has_gap = true,
+        }
+    }
+    let (mut kept, mut end) = (0, first);
+    for (_, grant) in grants.iter().filter(|_| !has_moved) {
+        if !is_scan || grant.slots.bounds().first == end {
+            (kept, end) = (kept + 1, grant.slots.bounds().end);
+        }
+    }
+    for (group, grant) in grants.drain(kept..) {
+        let ticket = grant.ticket;
+        link.tell(group, &Request::Confirm(Held { txn, ticket }));
+    }
+    if grants.is_empty() {
+        link.sleep(AGAIN_MS).await;
+        return None;
+    }
+    Some(Granted {
+        txn,
+        mode,
+        is_bucket: first == 0 && end == SLOTS && !has_gap,
+        grants,
+        slack_ms: link.now_ms() - began_ms + 1,
+        wall_ms: 0,
+    })
+}
+
+/// True if every group answers, and has its slots. Whoever needs all slots asks this first, so that it locks none while
+/// a group is down, or is being filled after a rescue.
+pub(crate) async fn all_answer(link: &Link) -> bool {
+    let map = link.map();
+    let replies = link.call_all(map.ranges().map(|(group, _)| (group, Request::Serves)));
+    let replies = replies.await;
+    let have_answered = replies.iter().all(|reply| *reply == Some(Reply::Done));
+    if !have_answered {
+        let is_filling = replies.contains(&Some(Reply::Busy));
+        link.sleep(if is_filling { PATIENCE_MS } else { AGAIN_MS }).await;
+    }
+    have_answered
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use super::*;
+    use crate::coordinator::commit::Coordinator;
+    use crate::coordinator::routing::map::Map;
+    use crate::coordinator::task::{Report, Routine};
+    use crate::fuzzing::group;
+    use crate::tests::groups::{drive, equal_groups};
+
+    #[test]
+    fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
+        let map = Rc::new(Map::new([(0, 0), (SLOTS / 2, 1)], false));
+        let mut moment = group(SlotRange::ALL).moment;
+        moment.has_split_recovery = true;
+        let mut routine = Routine::new(map.clone(), moment, async |link| {
+            let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+            assert!(
+                Coordinator::new(link, None)
+                    .lock(&all, Mode::Exclusive, &reads)
+                    .await
+                    .is_none()
+            );
+        });
+        for now_ms in [0, 1, 1 + AGAIN_MS] {
+            for report in routine.go_on(now_ms, 0, &map) {
+                let Report::Call(call) = report else { continue };
+                assert_eq!(call.job.as_bytes(), Request::Serves.job().as_bytes());
+                routine.on_answer(call.number.expect("it waits"), None);
+            }
+        }
+        assert!(routine.is_over());
+    }
+
+    #[test]
+    fn a_page_of_scan_asks_few_groups_and_statistics_ask_all() {
+        // Each group has 128 slots.
+        for (page, asked, is_bucket) in [
+            (ListedPage::Scan(0), 0..32, false),
+            (ListedPage::Scan(1_300), 10..42, false),
+            (ListedPage::Scan(SLOTS - 200), 126..128, false),
+            (ListedPage::Statistics, 0..128, true),
+        ] {
+            let count = asked.clone().count();
+            let called = drive(&mut equal_groups(128), async move |link| {
+                let granted = lock(&link, page).await.expect("all groups answer");
+                assert_eq!((granted.grants.len(), granted.is_bucket), (count, is_bucket));
+            });
+            assert_eq!(called, Vec::from_iter(asked), "{page:?}");
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! A client's job as a transaction: one attempt after another locks what the job is known to need, and runs it.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::coordinator::checkpoints::{self, Setback};
+use crate::coordinator::commit::fetcher::{Failure, Fetcher};
+use crate::coordinator::commit::{Coordinator, Verdict, passing_locks, script_copies};
+use crate::coordinator::routing::directory::Plan;
+use crate::coordinator::routing::map::{GroupNumber, Map, Needs};
+use crate::coordinator::task::{Report, Routine};
+use crate::database::Database;
+use crate::kv::ListedPage;
+use crate::language::Languages;
+use crate::model::answers::CallId;
+use crate::model::error::Error;
+use crate::model::job::{Job, Replies};
+use crate::model::limits::ENVELOPE_BYTES;
+use crate::model::root::Root;
+use crate::model::slots::{SLOTS, Slots};
+use crate::model::step::{Done, Ending, Given, Moment, Step};
+use crate::mutants::{Mutant, active};
+use crate::participant::turns::{self, Place, Turn};
+use crate::protocol::requests::{Reads, Reply, Request};
+use crate::scripts::{Misses, Script};
+use crate::state::access::{Need, Scope};
+use crate::state::group::locks::{LAPSE_MS, Mode};
+use crate::state::held_locks::Granted;
+
+impl Routine {
+    /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
+    /// `since_ms` is when its client began, by the clock of [`Self::go_on`]: older jobs go first in the queues for
+    /// locks.
+    pub fn transaction(
+        map: Rc<Map>,
+        moment: Moment,
+        languages: Languages,
+        (job, mut needs): (Job, Needs),
+        since_ms: Option<u64>,
+        (wait_ms, job_ms_max): (u64, u64),
+    ) -> Self {
+        Self::new(map, moment, async move |link| {
+            let mut reads = Reads::default();
+            if let Some(language) = languages.find(job.language()) {
+                language.declare(&job, &mut |named| {
+                    reads.keys.extend(named.iter().map(|key| job.as_bytes().slice_ref(key)));
+                    true
+                });
+            }
+            let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
+            let page = page.filter(|_| moment.has_split_recovery);
+            if page.is_some() {
+                needs = Needs::default();
+                needs.add(Need::Survey);
+            }
+            // If a group refuses the checkpoint, a watch from the listing begins at an earlier one.
+            while page == Some(ListedPage::First)
+                && !link.is_cancelled()
+                && matches!(checkpoints::cover_all(&link).await, Err(Setback::Again))
+            {}
+            let takes_turns = wait_ms > 0 && job.may_write() && moment.has_split_recovery;
+            let place = takes_turns.then(|| Place::new(&link, since_ms));
+            // A wait for an element gives no precedence for locks.
+            let since_ms = since_ms.filter(|_| wait_ms == 0);
+            let mut transaction = Transaction {
+                page,
+                missed: Vec::new(),
+                sought: BTreeSet::new(),
+                waits_until_ms: link.now_ms().saturating_add(wait_ms),
+                coordinator: Coordinator {
+                    place,
+                    ..Coordinator::new(link, since_ms)
+                },
+                languages,
+                job,
+                reads,
+                needs,
+                job_ms_max,
+            };
+            while !transaction.coordinator.link.is_cancelled() && !transaction.attempt().await {}
+            transaction.coordinator.leave();
+        })
+    }
+}
+
+struct Transaction {
+    coordinator: Coordinator,
+    languages: Languages,
+    job: Job,
+    reads: Reads,
+    needs: Needs,
+    /// See [`Language::listed_page`](crate::language::Language::listed_page).
+    page: Option<ListedPage>,
+    /// The scripts that the last run has missed, and that have not been sought for its home.
+    missed: Vec<Bytes>,
+    sought: BTreeSet<(GroupNumber, Bytes)>,
+    waits_until_ms: u64,
+    job_ms_max: u64,
+}
+
+impl Transaction {
+    /// False if it has had no effect, and is to be tried again.
+    async fn attempt(&mut self) -> bool {
+        let Some(Plan { slots, names }) = self.plan().await else {
+            return false;
+        };
+        self.reads.names = names;
+        let (slots, mut mode) = self.needs.locks(&self.job, &self.reads, &slots);
+        if self.page.is_some() && !self.needs.writes {
+            mode = Mode::Passing;
+        }
+        let Some(mut granted) = self.lock(&slots, mode).await else {
+            return false;
+        };
+        if self.coordinator.yields_to_reconciling(&granted).await {
+            return false;
+        }
+        // Only beside a member of release 0.3.0, where nothing reconciles: the transaction aligns the groups itself.
+        if granted.is_unaligned() && !granted.meets(Need::Alignment) {
+            self.needs.add(Need::Alignment);
+            self.coordinator.release(&granted);
+            return false;
+        }
+        if mode == Mode::Passing && self.page != Some(ListedPage::Statistics) && granted.differ_in_flushes() {
+            // It would miss the keys that the flush's transaction writes again. Shared locks wait for its end.
+            self.page = None;
+            self.needs.add(Need::Bucket);
+            self.coordinator.release(&granted);
+            return false;
+        }
+        let (link, ran) = (self.coordinator.link.clone(), self.run(&mut granted).await);
+        if ran.is_some() && !self.missed.is_empty() {
+            self.coordinator.release(&granted);
+            self.seek_scripts(granted.held(0).0).await;
+            return false;
+        }
+        let (done, root, replies) = match ran {
+            Some((done, root)) => match done.ending.clone() {
+                Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
+                Ending::Waits(signals) => {
+                    link.shared().held_bytes = 0;
+                    let (mut place, until_ms) = (self.coordinator.place.take(), self.waits_until_ms);
+                    let groups = turns::await_elements(&link, &granted, signals, place.as_mut(), until_ms).await;
+                    let (txn, round) = (granted.txn, self.coordinator.next_round);
+                    let turn = groups.map(|groups| Turn {
+                        txn,
+                        round,
+                        groups,
+                        follows_wait: true,
+                    });
+                    self.coordinator = Coordinator {
+                        turn,
+                        place,
+                        ..Coordinator::new(link, None)
+                    };
+                    return false;
+                }
+                other => {
+                    if let Ending::Redirected(redirect) = other {
+                        self.needs.add(redirect.need);
+                    }
+                    if !active(Mutant::WaitsInHeldGroup) {
+                        self.coordinator.release(&granted);
+                    }
+                    return false;
+                }
+            },
+            None => {
+                self.coordinator.release(&granted);
+                return false;
+            }
+        };
+        if mode != Mode::Exclusive {
+            self.needs.writes = !done.writes.is_empty();
+            let confirm = |(group, held)| (group, Request::Confirm(held));
+            let all = (0..granted.grants.len()).map(|place| confirm(granted.held(place)));
+            let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
+            let is_done = (are_held || active(Mutant::ReaderUnconfirmed)) && !self.needs.writes;
+            if is_done {
+                self.answer(replies, done.published);
+            }
+            return is_done;
+        }
+        let new = (done.writes.iter()).filter_map(|(name, record)| Script::in_write(name, record.as_ref()));
+        let scripts = Vec::from_iter(new);
+        let effects = granted.effects(&root, done.writes, done.signals);
+        let verdict = self.coordinator.commit(&granted, effects).await;
+        if verdict == Verdict::Committed {
+            let holders = Vec::from_iter(granted.grants.iter().map(|(group, _)| *group));
+            script_copies::spread(&link, &holders, scripts);
+            self.answer(replies, done.published);
+            self.coordinator.leave();
+            self.coordinator.finish(&granted).await;
+        }
+        verdict != Verdict::Aborted
+    }
+
+    async fn lock(&mut self, slots: &Slots, mode: Mode) -> Option<Granted> {
+        let link = self.coordinator.link.clone();
+        match (mode, self.page) {
+            (Mode::Passing, Some(page @ (ListedPage::Scan(_) | ListedPage::Statistics))) => {
+                passing_locks::lock(&link, page).await
+            }
+            _ => self.coordinator.lock(slots, mode, &self.reads).await,
+        }
+    }
+
+    async fn seek_scripts(&mut self, home: GroupNumber) {
+        let (link, missed) = (&self.coordinator.link, std::mem::take(&mut self.missed));
+        match script_copies::fetch(link, home, &missed).await {
+            Some(()) => self.sought.extend(missed.into_iter().map(|sha| (home, sha))),
+            None => link.sleep(1 + link.random() % 20).await,
+        }
+    }
+
+    /// `None` if a group has not answered.
+    async fn plan(&self) -> Option<Plan> {
+        let (link, map) = (&self.coordinator.link, self.coordinator.link.map());
+        let Some(language) = self.languages.find(self.job.language()).filter(|it| it.plans()) else {
+            return Some(Plan::default());
+        };
+        let mut is_fresh = false;
+        loop {
+            match map.directory.plan(language, &self.job) {
+                Ok(plan) if is_fresh || self.needs.are_in(&plan) => return Some(plan),
+                Ok(plan) => {
+                    map.directory.forget(&plan);
+                    is_fresh = true;
+                }
+                Err(name) => {
+                    let (group, peek) = (map.group_of(link.random() as u16 % SLOTS), Request::Peek(name.clone()));
+                    let Some(Reply::Record(record)) = link.answer(link.send(group, &peek, 0, LAPSE_MS / 2)).await
+                    else {
+                        link.sleep(1 + link.random() % 20).await;
+                        return None;
+                    };
+                    map.directory.insert(name, record);
+                }
+            }
+        }
+    }
+
+    fn answer(&self, replies: Replies, published: Vec<(Bytes, Bytes)>) {
+        let link = &self.coordinator.link;
+        (published.into_iter()).for_each(|(channel, message)| link.report(Report::Published(channel, message)));
+        link.report(Report::Answer(replies));
+    }
+
+    /// Runs the job, and answers the root after it too. `None` if a lock is lost.
+    async fn run(&mut self, granted: &mut Granted) -> Option<(Done, Root)> {
+        let link = self.coordinator.link.clone();
+        let mut fetcher = Fetcher::new(link.clone(), granted);
+        let mut moment = Moment {
+            time_ms: granted.time_ms(),
+            seed: link.random(),
+            is_full: granted.is_full(),
+            may_wait: link.now_ms() < self.waits_until_ms,
+            keeps_expired: granted.mode == Mode::Passing,
+            ..link.shared().moment
+        };
+        let limits = &mut moment.limits;
+        if !moment.has_split_recovery {
+            // A group of release 0.3.0 does not tell of its feed, and takes no request that is longer than a job.
+            limits.writes_bytes = (limits.writes_bytes / 2).min(limits.job_bytes - ENVELOPE_BYTES);
+        } else if granted.has_feed() {
+            limits.writes_bytes /= 2;
+        }
+        let mut database = Database::new(self.languages.clone());
+        {
+            let (state, root) = (&mut *database.tx.state(), granted.root(moment.split?.salt));
+            (state.root, state.stored_root) = (root, Some(root));
+            state.scope = Scope::Transaction(Box::new(granted.clone()));
+        }
+        database.begin(CallId::default(), &self.job, moment);
+        database.tx.state().draft.is_new = true;
+        database.tx.state().draft.is_out_of_room = granted.is_out_of_room();
+        let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
+        while !link.is_cancelled() {
+            self.coordinator.renew(granted);
+            link.shared().held_bytes = {
+                let draft = &database.tx.state().draft;
+                fetcher.held_bytes() + draft.held_bytes + draft.written_bytes() + draft.replies.len()
+            };
+            if link.now_ms() >= stop_ms {
+                (given, stop_ms) = (Given::Nothing, u64::MAX);
+                let after_ms = self.job_ms_max;
+                database.abort(Error::Stopped { after_ms });
+            }
+            let fetched = match database.go_on(std::mem::take(&mut given)) {
+                Step::Get(name) => fetcher.get(granted, name).await.map(Given::Record),
+                Step::Scan(range) => fetcher.scan(granted, range).await.map(Given::Page),
+                Step::Pause => {
+                    link.sleep(0).await;
+                    continue;
+                }
+                Step::Done(done) => {
+                    let (home, missed) = (granted.held(0).0, database.tx.memo::<Misses>().0.take());
+                    let is_unsought = |sha: &Bytes| !self.sought.contains(&(home, sha.clone()));
+                    self.missed = missed.into_iter().filter(is_unsought).collect();
+                    return Some((done, database.tx.state().root));
+                }
+            };
+            match fetched {
+                Ok(fetched) => given = fetched,
+                Err(Failure::Unreadable) => database.abort(Error::Unreadable),
+                Err(Failure::Lost) => return None,
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,305 @@
+//! Answers the feed's [`Call`]s for a split bucket, so that watchers, backups and restores know nothing of groups.
+//!
+//! A mark is a transaction over all slots, so watchers make none. A read merges the groups' feeds by revision, and
+//! hands on what all have closed. A cursor for pages is the first slot of a group and a name, so it outlasts splits.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::coordinator::checkpoints::{self, Setback};
+use crate::coordinator::commit::{Coordinator, Verdict};
+use crate::coordinator::routing::map::Map;
+use crate::coordinator::task::{Link, Report, Routine, TIMEOUT_MS};
+use crate::feed::{Position, Record, Records};
+use crate::model::codec::put_number;
+use crate::model::feed::calls::{Call, Mark, Opening, Refusal, encode_page};
+use crate::model::feed::entries::{continued, writes_in};
+use crate::model::job::{Job, Replies};
+use crate::model::names::{self, Home, Name};
+use crate::model::root::Root;
+use crate::model::slots::{SLOTS, SlotRange};
+use crate::model::step::Moment;
+use crate::mutants::{Mutant, active};
+use crate::protocol::requests::{NUMBER_MAX, Reads, Reply, Request, are_shipped, is_shipped};
+use crate::state::group::locks::Mode;
+use crate::state::held_locks::Granted;
+
+/// The pause before a group is asked again, in milliseconds.
+const AGAIN_MS: u64 = 5;
+/// A read that has waited lets changes gather for so long for each group, since it costs an entry in each.
+const GATHER_MS: u64 = 1;
+const GATHER_MS_MAX: u64 = 100;
+
+/// `Ok(None)`: it is to be tried again.
+type Attempt = Result<Option<Vec<u8>>, Refusal>;
+
+impl Routine {
+    /// Runs a job in the feed's language, which may wait for `wait_ms`. `since_ms` is as for [`Self::transaction`].
+    pub fn feed(map: Rc<Map>, moment: Moment, job: Job, since_ms: Option<u64>, wait_ms: u64) -> Self {
+        Self::new(map, moment, async move |link| {
+            let mut coordinator = Coordinator::new(link.clone(), since_ms);
+            let waits_until_ms = link.now_ms().saturating_add(wait_ms);
+            while !link.is_cancelled() {
+                let attempt = match Call::of(&job) {
+                    Some(Call::Mark { kept_ms }) => mark(&mut coordinator, kept_ms).await,
+                    Some(Call::Open { kept_ms }) => open(&mut coordinator, kept_ms).await,
+                    Some(Call::Rewind(revision)) => match checkpoints::rewind(&link, revision).await {
+                        Ok(checkpoint) => encoded(|out| checkpoint.encode(out)),
+                        Err(setback) => after_setback(setback),
+                    },
+                    Some(Call::Checkpoint) => {
+                        _ = checkpoints::in_turn(&link).await;
+                        Ok(Some(Vec::new()))
+                    }
+                    Some(Call::Read(from)) => read(&link, from, waits_until_ms).await,
+                    Some(Call::Page(from)) => page(&link, from).await,
+                    Some(Call::Load { stage, writes }) => load(&link, stage, &writes).await,
+                    Some(Call::Finish { stage, mark, revision }) => finish(&link, stage, &mark, revision).await,
+                    None => Err(Refusal::Malformed),
+                };
+                let mut replies = Vec::new();
+                match attempt {
+                    Ok(None) => link.sleep(AGAIN_MS).await,
+                    Ok(Some(reply)) => replies = [&[0], &reply[..]].concat(),
+                    Err(refusal) => refusal.encode(&mut replies),
+                }
+                if !replies.is_empty() {
+                    return link.report(Report::Answer(Replies(replies.into())));
+                }
+            }
+        })
+    }
+}
+
+fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Attempt {
+    let mut out = Vec::new();
+    encode(&mut out);
+    Ok(Some(out))
+}
+
+fn after_setback(setback: Setback) -> Attempt {
+    match setback {
+        Setback::Again => Ok(None),
+        Setback::Refused(refusal) => Err(refusal),
+    }
+}
+
+async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
+    let link = coordinator.link.clone();
+    let has_checkpoints = link.shared().moment.has_split_recovery;
+    let opening = if has_checkpoints {
+        checkpoints::open(&link, kept_ms).await
+    } else {
+        let granted = cut(coordinator, kept_ms).await.ok_or(Setback::Again);
+        granted.map(|granted| Opening::at(granted.root(0).revision))
+    };
+    opening.map_or_else(after_setback, |opening| encoded(|out| opening.encode(out)))
+}
+
+/// Commits a transaction over all slots, which keeps the feed on.
+async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<Granted> {
+    let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+    let granted = coordinator.lock(&all, Mode::Exclusive, &reads).await?;
+    if coordinator.yields_to_reconciling(&granted).await {
+        return None;
+    }
+    let mut effects = granted.effects(&granted.root(0), Vec::new(), Vec::new());
+    effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
+    let is_committed = coordinator.commit(&granted, effects).await == Verdict::Committed;
+    // A read that follows must find the feed on.
+    (is_committed && coordinator.finish(&granted).await).then_some(granted)
+}
+
+async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
+    let Some(granted) = cut(coordinator, kept_ms).await else {
+        return Ok(None);
+    };
+    let (root, wall_ms) = (granted.root(0), granted.wall_ms);
+    let lowest = granted.grants.iter().map(|(_, grant)| grant.revision).min();
+    let mark = Mark {
+        revision: lowest
+            .filter(|_| active(Mutant::MarkWithoutLocks))
+            .unwrap_or(root.revision),
+        time_ms: granted.time_ms(),
+        wall_ms,
+        root: root.encode(),
+    };
+    encoded(|out| {
+        mark.encode(out);
+        for (_, grant) in &granted.grants {
+            put_number(out, grant.slots.bounds().first.into());
+            put_number(out, grant.time_ms);
+        }
+    })
+}
+
+/// What all groups have after a revision.
+struct Tails {
+    /// The highest of any group.
+    revision: u64,
+    closed: u64,
+    records: Vec<Record>,
+}
+
+async fn read(link: &Link, from: Position, waits_until_ms: u64) -> Attempt {
+    let after = from.revision.checked_sub(1).ok_or(Refusal::TooOld { floor: 0 })?;
+    let Some(mut all) = tails(link, after, 0).await? else {
+        return Ok(None);
+    };
+    if all.revision < after {
+        return Err(Refusal::TooNew { last: all.revision });
+    }
+    let wait_ms = waits_until_ms.saturating_sub(link.now_ms());
+    if all.revision == after && wait_ms > 0 {
+        let request = Request::Tail {
+            after,
+            revision_min: after,
+        };
+        let calls = Vec::from_iter(
+            link.map()
+                .ranges()
+                .map(|(group, _)| link.send(group, &request, wait_ms, TIMEOUT_MS)),
+        );
+        link.any(&calls).await;
+        link.sleep((GATHER_MS * calls.len() as u64).min(GATHER_MS_MAX)).await;
+        return Box::pin(read(link, from, if link.is_cancelled() { 0 } else { link.now_ms() })).await;
+    }
+    let target = all.revision;
+    if all.closed < target {
+        let Some(raised) = tails(link, after, target).await? else {
+            return Ok(None);
+        };
+        all = raised;
+    }
+    if all.closed <= after && target > after {
+        return Ok(None);
+    }
+    let closed = all.closed.max(after);
+    all.records.retain(|record| record.position.revision <= closed);
+    let records = Records {
+        records: merged(all.records).ok_or(Refusal::Malformed)?,
+        next: Position::after(closed),
+        is_last: closed >= target,
+    };
+    encoded(|out| records.encode(out))
+}
+
+async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tails>, Refusal> {
+    let groups = Vec::from_iter(link.map().ranges());
+    let replies = link.call_all(
+        groups
+            .iter()
+            .map(|(group, _)| (*group, Request::Tail { after, revision_min })),
+    );
+    let mut all = Tails {
+        revision: 0,
+        closed: u64::MAX,
+        records: Vec::new(),
+    };
+    for ((group, mapped), reply) in groups.iter().zip(replies.await) {
+        match reply {
+            Some(Reply::Tail { slots, .. }) if slots != *mapped && !active(Mutant::ChildSkipped) => {
+                link.on_moved(*group, slots.end).await;
+                return Ok(None);
+            }
+            Some(Reply::Tail {
+                revision,
+                closed,
+                records,
+                ..
+            }) if revision < NUMBER_MAX => {
+                (all.revision, all.closed) = (all.revision.max(revision), all.closed.min(closed));
+                all.records.extend(records);
+            }
+            Some(Reply::Refused(refusal)) => return Err(refusal),
+            _ => return Ok(None),
+        }
+    }
+    Ok(Some(all))
+}
+
+/// Makes one entry of all that have one revision. Unrelated jobs of two groups may share it.
+fn merged(mut records: Vec<Record>) -> Option<Vec<Record>> {
+    records.sort_by_key(|record| (record.position.revision, record.position.is_of_transaction()));
+    for equal in records.chunk_by_mut(|a, b| a.position.revision == b.position.revision) {
+        let count = equal.len() as u32;
+        for (part, record) in (0..).zip(equal) {
+            record.position.part = part | (record.position.part & Position::OF_TRANSACTION);
+            if part + 1 < count {
+                record.payload = continued(&record.payload)?;
+            }
+        }
+    }
+    Some(records)
+}
+
+async fn page(link: &Link, cursor: Name) -> Attempt {
+    let first = cursor.first_chunk().map_or(0, |slot| u16::from_be_bytes(*slot));
+    if first >= SLOTS {
+        return Err(Refusal::Malformed);
+    }
+    let (group, from) = (link.map().group_of(first), cursor.slice(cursor.len().min(2)..));
+    match link.call(group, &Request::Records { first, from }).await {
+        Some(Reply::Page(mut page, end)) => {
+            let next = page
+                .next
+                .map(|name| (first, name))
+                .or((end < SLOTS).then(|| (end, Name::new())));
+            page.next = next.map(|(slot, name)| [&slot.to_be_bytes(), &name[..]].concat().into());
+            return encoded(|out| encode_page(&page, out));
+        }
+        Some(Reply::Moved(end)) => link.on_moved(group, end).await,
+        Some(Reply::Refused(refusal)) => return Err(refusal),
+        _ => {}
+    }
+    Ok(None)
+}
+
+/// The cluster splits a bucket that is being restored only at its creation, and the restore waits for that.
+async fn load(link: &Link, stage: u64, writes: &Bytes) -> Attempt {
+    let mut writes = writes_in(writes).ok_or(Refusal::Malformed)?;
+    writes.retain(|(name, _)| is_shipped(name));
+    if !are_shipped(&writes) || !(1..NUMBER_MAX).contains(&stage) {
+        return Err(Refusal::Malformed);
+    }
+    let map = link.map();
+    if map.is_changing {
+        return Ok(None);
+    }
+    let share = |(group, slots): (_, SlotRange)| {
+        let is_own = |name: &Name| !matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
+        let writes = Vec::from_iter(writes.iter().filter(|(name, _)| is_own(name)).cloned());
+        (!writes.is_empty()).then_some((group, Request::Load { stage, writes }))
+    };
+    link.report(Report::InDoubt(true));
+    all_done(link.call_all(map.ranges().filter_map(share)).await)
+}
+
+async fn finish(link: &Link, stage: u64, mark: &Mark, revision: u64) -> Attempt {
+    let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
+    let request = Request::Finish {
+        stage,
+        flushes: root.flushes,
+        revision: revision.max(root.revision).max(mark.revision),
+    };
+    while !link.map().is_changing && !link.is_cancelled() {
+        link.report(Report::InDoubt(true));
+        let replies = (link.call_all(link.map().ranges().map(|(group, _)| (group, request.clone())))).await;
+        if !replies.iter().any(|reply| matches!(reply, Some(Reply::More(_)))) {
+            return all_done(replies);
+        }
+    }
+    Ok(None)
+}
+
+fn all_done(replies: Vec<Option<Reply>>) -> Attempt {
+    for reply in replies {
+        match reply {
+            Some(Reply::Done) => {}
+            Some(Reply::Refused(refusal)) => return Err(refusal),
+            _ => return Ok(None),
+        }
+    }
+    Ok(Some(Vec::new()))
+}

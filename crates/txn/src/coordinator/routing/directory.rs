@@ -1,0 +1,106 @@
+//! Finds the slots of a job that has no keys. They follow from records that all groups have, such as a table's schema,
+//! and a node keeps copies of those. A copy that is out of date costs a redirect, and is then fetched again.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+
+use crate::language::{DynLanguage, Languages};
+use crate::model::job::Job;
+use crate::model::limits::ITEM_BYTES;
+use crate::model::names::{self, Home, Name};
+use crate::model::step::{Given, Step};
+use crate::tx::Tx;
+
+/// It begins anew above this size.
+const BYTES_MAX: usize = 16 << 20;
+/// Planning holds up the node. A job that takes longer than about so many milliseconds goes without a plan.
+const PAUSES_MAX: usize = 50;
+
+/// What a job will touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    pub(crate) slots: Vec<u16>,
+    pub(crate) names: Vec<Name>,
+}
+
+pub(crate) struct Directory {
+    tx: Rc<Tx>,
+    copies: RefCell<Copies>,
+}
+
+#[derive(Default)]
+struct Copies {
+    records: BTreeMap<Name, Option<Bytes>>,
+    bytes: usize,
+}
+
+impl Plan {
+    pub fn touch(&mut self, slot: u16) {
+        self.slots.push(slot);
+    }
+
+    /// The job will get this record.
+    pub fn read(&mut self, name: Name) {
+        if let Home::Slot(slot) = names::home_of(&name) {
+            self.touch(slot);
+        }
+        self.names.extend(names::is_name(&name).then_some(name));
+    }
+}
+
+impl Directory {
+    pub(crate) fn new() -> Self {
+        Self {
+            tx: Tx::new(Languages::default()),
+            copies: RefCell::default(),
+        }
+    }
+
+    /// The error is the name of a record that it lacks.
+    pub(crate) fn plan(&self, language: &Rc<dyn DynLanguage>, job: &Job) -> Result<Plan, Name> {
+        self.tx.state().draft = Default::default();
+        let mut planning = language.clone().plan(self.tx.clone(), job.clone());
+        let (mut used, mut pauses) = (Vec::new(), 0);
+        loop {
+            if let Poll::Ready(mut plan) = planning.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                plan.names.append(&mut used);
+                return Ok(plan);
+            }
+            match self.tx.wanted.take() {
+                Some(Ok(Step::Get(name))) => {
+                    let record = self.copies.borrow().records.get(&name).cloned();
+                    self.tx.given.set(Given::Record(record.ok_or_else(|| name.clone())?));
+                    used.extend((!used.contains(&name)).then_some(name));
+                }
+                Some(Ok(Step::Pause)) if pauses < PAUSES_MAX => pauses += 1,
+                _ => return Ok(Plan::default()),
+            }
+        }
+    }
+
+    pub(crate) fn insert(&self, name: Name, record: Option<Bytes>) {
+        let copies = &mut *self.copies.borrow_mut();
+        if copies.bytes > BYTES_MAX {
+            *copies = Copies::default();
+        }
+        copies.bytes += ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
+        copies.records.insert(name, record);
+    }
+
+    /// Drops the copies that this plan has come from.
+    pub(crate) fn forget(&self, plan: &Plan) {
+        let copies = &mut *self.copies.borrow_mut();
+        plan.names.iter().for_each(|name| drop(copies.records.remove(name)));
+    }
+}
+
+impl fmt::Debug for Directory {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Directory").finish_non_exhaustive()
+    }
+}

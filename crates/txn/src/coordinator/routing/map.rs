@@ -1,0 +1,205 @@
+//! Routing: which group has which slots, as far as a node knows, and so where a job goes. A map is only a hint. Groups
+//! never get slots back, so one that is out of date costs a redirect and no more.
+
+use std::collections::BTreeMap;
+
+use crate::coordinator::routing::directory::{Directory, Plan};
+use crate::language::Languages;
+use crate::model::job::Job;
+use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
+use crate::mutants::{Mutant, active};
+use crate::protocol::requests::Reads;
+use crate::state::access::Need;
+use crate::state::group::locks::Mode;
+
+/// After so many redirects a job locks the whole bucket: it finds ever new keys.
+const MISSES_MAX: usize = 3;
+
+/// Names a group to the driver.
+pub type GroupNumber = u64;
+
+#[derive(Debug)]
+pub struct Map {
+    /// Each with its first slot, in order. The first has slot 0.
+    groups: Vec<(u16, GroupNumber)>,
+    /// Some group is being split.
+    pub(crate) is_changing: bool,
+    pub(crate) directory: Directory,
+}
+
+/// What earlier attempts of a job have lacked.
+#[derive(Clone, Debug, Default)]
+pub struct Needs {
+    slots: Vec<u16>,
+    ranges: Vec<SlotRange>,
+    of_bucket: Option<Need>,
+    /// It has found that it must write, such as to delete an expired key.
+    pub(crate) writes: bool,
+}
+
+/// How a job is to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// As in a whole bucket.
+    Group(GroupNumber),
+    /// The same in any group that serves: the job names no slot.
+    Anywhere,
+    /// In [`Routine::transaction`](crate::coordinator::task::Routine::transaction).
+    Transaction,
+}
+
+/// The operations of a pipeline that are for one group.
+#[derive(Debug)]
+pub struct GroupJob {
+    pub group: GroupNumber,
+    pub job: Job,
+    /// The place of each in the pipeline.
+    pub places: Vec<usize>,
+}
+
+impl Map {
+    pub fn new(groups: impl IntoIterator<Item = (u16, GroupNumber)>, is_changing: bool) -> Self {
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_unstable();
+        assert!(
+            groups.first().is_some_and(|first| first.0 == 0),
+            "every slot has a group"
+        );
+        Self {
+            groups,
+            is_changing,
+            directory: Directory::new(),
+        }
+    }
+
+    #[inline]
+    pub fn group_of(&self, slot: u16) -> GroupNumber {
+        self.groups[self.groups.partition_point(|group| group.0 <= slot) - 1].1
+    }
+
+    /// The first group for which `is_up` holds, or else the very first.
+    pub fn first_group(&self, is_up: impl Fn(GroupNumber) -> bool) -> GroupNumber {
+        let mut groups = self.groups.iter().map(|(_, group)| *group);
+        groups.find(|group| is_up(*group)).unwrap_or(self.groups[0].1)
+    }
+
+    /// In the order of their slots.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = (GroupNumber, SlotRange)> {
+        let ends = self.groups.iter().skip(1).map(|next| next.0).chain([SLOTS]);
+        (self.groups.iter().zip(ends)).map(|(&(first, group), end)| (group, SlotRange { first, end }))
+    }
+
+    /// The groups that have some of these slots, in order.
+    pub(crate) fn share_out(&self, slots: &Slots) -> Vec<(GroupNumber, Slots)> {
+        let bounds = slots.bounds();
+        let near = (self.ranges().skip_while(|(_, range)| range.end <= bounds.first))
+            .take_while(|(_, range)| range.first < bounds.end);
+        let parts = near.map(|(group, range)| (group, slots.within(range)));
+        parts.filter(|(_, slots)| !slots.ranges().is_empty()).collect()
+    }
+
+    /// Divides a pipeline by group, up to its first barrier: an operation that has no key, has keys in several groups,
+    /// or may use keys that it does not name. No two parts share a slot, so they may run side by side even if the map
+    /// is out of date. They share the pipeline's limit on replies.
+    pub fn divide(&self, languages: &Languages, job: &Job) -> Vec<GroupJob> {
+        let Some(language) = languages.find(job.language()).filter(|_| !job.is_transaction()) else {
+            return Vec::new();
+        };
+        let (mut numbers, mut parts, mut count) = (BTreeMap::new(), Vec::<(GroupNumber, Vec<usize>)>::new(), 0);
+        let jobs = language.divide(job, &mut |keys| {
+            let mut groups = keys.iter().map(|key| self.group_of(slot_of(key)));
+            let group = groups.next()?;
+            if groups.any(|other| other != group) && !active(Mutant::BarrierPassed) {
+                return None;
+            }
+            let number = *numbers.entry(group).or_insert_with(|| {
+                parts.push((group, Vec::new()));
+                parts.len() - 1
+            });
+            parts[number].1.push(count);
+            count += 1;
+            Some(number)
+        });
+        let bytes_each = job.replies_bytes_max() / count.max(1);
+        let part = |((group, places), mut job): ((GroupNumber, Vec<usize>), Job)| {
+            job.limit_replies(bytes_each * places.len());
+            GroupJob { group, job, places }
+        };
+        parts.into_iter().zip(jobs).map(part).collect()
+    }
+
+    /// Cuts a pipeline where its group changes, and says how what is left is to run. The client's connection submits
+    /// the rest when this is answered, so a pipeline takes effect in order.
+    pub fn route(&self, languages: &Languages, job: &mut Job, needs: &Needs) -> Route {
+        let language = languages.find(job.language());
+        let plan = match language.filter(|language| language.plans() && self.groups.len() > 1) {
+            Some(language) => match self.directory.plan(language, job) {
+                Ok(plan) if needs.are_in(&plan) => plan,
+                // The coordinator fetches what the directory lacks.
+                _ => return Route::Transaction,
+            },
+            None => Plan::default(),
+        };
+        let mut groups = needs.slots.iter().chain(&plan.slots).map(|slot| self.group_of(*slot));
+        let mut chosen = groups.next();
+        let is_wide = needs.of_bucket.is_some() || !needs.ranges.is_empty();
+        let mut is_spread = is_wide || groups.any(|group| Some(group) != chosen);
+        let mut is_first = true;
+        let shorter = language.and_then(|language| {
+            language.declare(job, &mut |keys| {
+                let mut groups = keys.iter().map(|key| self.group_of(slot_of(key))).peekable();
+                let group = chosen.or(groups.peek().copied());
+                let fits = !is_spread && groups.all(|other| Some(other) == group);
+                if std::mem::take(&mut is_first) {
+                    (chosen, is_spread) = (group, !fits);
+                    return true;
+                }
+                chosen = if fits { group } else { chosen };
+                fits
+            })
+        });
+        if let Some(shorter) = shorter {
+            *job = shorter;
+        }
+        if is_spread {
+            Route::Transaction
+        } else {
+            chosen.map_or(Route::Anywhere, Route::Group)
+        }
+    }
+}
+
+impl Needs {
+    /// False if that was known, so that the map must be out of date.
+    pub fn add(&mut self, need: Need) -> bool {
+        match need {
+            Need::Slot(slot) if self.slots.contains(&slot) => return false,
+            Need::Slot(slot) if self.slots.len() < MISSES_MAX => self.slots.push(slot),
+            Need::Range(range) if self.ranges.len() < MISSES_MAX => self.ranges.push(range),
+            Need::Slot(_) | Need::Range(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
+            Need::Survey => self.of_bucket = self.of_bucket.or(Some(need)),
+            Need::Alignment => (self.of_bucket, self.writes) = (Some(Need::Bucket), true),
+        }
+        true
+    }
+
+    /// False if the plan has missed a slot.
+    pub(crate) fn are_in(&self, plan: &Plan) -> bool {
+        self.slots.iter().all(|slot| plan.slots.contains(slot))
+    }
+
+    /// What a transaction locks that reads these keys, and plans on these slots.
+    pub(crate) fn locks(&self, job: &Job, reads: &Reads, planned: &[u16]) -> (Slots, Mode) {
+        let mode = match self.of_bucket {
+            _ if job.may_write() || self.writes => Mode::Exclusive,
+            Some(Need::Survey) if !job.is_transaction() => Mode::Passing,
+            _ => Mode::Shared,
+        };
+        let named = (reads.keys.iter().map(|key| slot_of(key))).chain(self.slots.iter().chain(planned).copied());
+        let slots = match self.of_bucket {
+            Some(_) => SlotRange::ALL.into(),
+            None => Slots::from_iter(named.chain(self.ranges.iter().flat_map(|range| range.first..range.end))),
+        };
+        (if slots.is_sound() { slots } else { Slots::from_iter([0]) }, mode)
+    }
+}

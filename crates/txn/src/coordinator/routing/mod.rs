@@ -1,0 +1,4 @@
+//! Coordinator routing.
+
+pub(crate) mod directory;
+pub(crate) mod map;

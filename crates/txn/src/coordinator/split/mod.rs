@@ -1,0 +1,3 @@
+//! Coordinator split.
+
+pub(crate) mod copy;

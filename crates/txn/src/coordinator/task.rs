@@ -1,0 +1,351 @@
+//! A routine: a coroutine without a runtime that calls groups, and waits for their answers or for time.
+//!
+//! Its driver calls [`Routine::go_on`] at the start, after each answer and at [`Routine::due_ms`], and acts on the
+//! reports. It must give every call an answer or a failure by its timeout.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+
+use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::model::job::{Job, Replies};
+use crate::model::names::mixed;
+use crate::model::step::Moment;
+use crate::protocol::requests::{Reply, Request};
+
+/// How long a call may take unless the routine knows better, in milliseconds: an election and a commit.
+pub(crate) const TIMEOUT_MS: u64 = 5_000;
+/// The longest pause between two pages of background work, in microseconds. Writers get ahead of a split meanwhile.
+const PAUSE_US_MAX: u64 = 16_000;
+
+/// A call to make.
+#[derive(Debug)]
+pub struct Outgoing {
+    /// For [`Routine::on_answer`]; `None` if nobody waits.
+    pub number: Option<u32>,
+    pub group: GroupNumber,
+    pub job: Job,
+    /// How long it may wait for a signal. That does not count for the timeout.
+    pub wait_ms: u64,
+    pub timeout_ms: u64,
+    /// Among those that wait, it ranks by when the routine's client began to.
+    pub has_rank_of_client: bool,
+    /// The routine can do without the answer, so the call should fail at once if the group seems to be down.
+    pub is_optional: bool,
+}
+
+/// What a routine tells its driver.
+#[derive(Debug)]
+pub enum Report {
+    Call(Outgoing),
+    /// This group has no slot from this one on.
+    Narrowed(GroupNumber, u16),
+    /// From now on the job may take effect (true), or it has turned out that it did not.
+    InDoubt(bool),
+    /// For the client. The routine may go on.
+    Answer(Replies),
+    /// A channel and a message.
+    Published(Bytes, Bytes),
+    /// The group should be split at this slot.
+    Median(u16),
+    /// No split would help: this slot has nearly all of the group's bytes.
+    Indivisible(u16),
+    /// The bucket has a size, and a split would leave one half with far more of the bytes than of the slots.
+    Uneven,
+    /// The new group serves.
+    Split,
+}
+
+pub struct Routine {
+    future: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    link: Link,
+}
+
+/// What a routine sees of its node.
+#[derive(Clone)]
+pub(crate) struct Link(Rc<RefCell<Shared>>);
+
+pub(crate) struct Shared {
+    /// The node's monotonic clock.
+    pub now_ms: u64,
+    pub map: Rc<Map>,
+    /// As of the routine's start.
+    pub moment: Moment,
+    /// The client has gone or was told of a failure, so nothing may be committed any more.
+    pub is_cancelled: bool,
+    reports: Vec<Report>,
+    /// The calls that it waits for, each with its reply or failure once there is one.
+    answers: BTreeMap<u32, Option<Option<Reply>>>,
+    /// What its job holds in memory.
+    pub held_bytes: usize,
+    calls: u32,
+    draws: u64,
+    due_ms: u64,
+    /// The pace of background work, and when its last page was free to begin.
+    bytes_per_second: u64,
+    page_began_us: u64,
+}
+
+impl Routine {
+    pub(crate) fn new<F: Future<Output = ()> + 'static>(
+        map: Rc<Map>,
+        moment: Moment,
+        run: impl FnOnce(Link) -> F,
+    ) -> Self {
+        let link = Link(Rc::new(RefCell::new(Shared {
+            now_ms: 0,
+            map,
+            moment,
+            is_cancelled: false,
+            reports: Vec::new(),
+            answers: BTreeMap::new(),
+            held_bytes: 0,
+            calls: 0,
+            draws: 0,
+            due_ms: 0,
+            bytes_per_second: u64::MAX,
+            page_began_us: 0,
+        })));
+        let future = Some(Box::pin(run(link.clone())) as _);
+        Self { future, link }
+    }
+
+    /// Runs it until it waits. `wall_ms` is the calendar.
+    pub fn go_on(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
+        {
+            let shared = &mut *self.link.shared();
+            (shared.now_ms, shared.moment.wall_ms, shared.due_ms) = (now_ms, wall_ms, u64::MAX);
+            shared.map.clone_from(map);
+        }
+        let mut context = Context::from_waker(Waker::noop());
+        self.future
+            .take_if(|future| future.as_mut().poll(&mut context).is_ready());
+        std::mem::take(&mut self.link.shared().reports)
+    }
+
+    /// `None` if the call has failed. It may still run.
+    pub fn on_answer(&mut self, number: u32, replies: Option<&Replies>) {
+        if let Some(answer) = self.link.shared().answers.get_mut(&number) {
+            *answer = Some(replies.and_then(|replies| Reply::from_bytes(&replies.0)));
+        }
+    }
+
+    /// Sets how fast it reads and copies, if it is a split or a measurement. By default it takes no pause.
+    pub fn set_pace(&mut self, bytes_per_second: u64) {
+        self.link.shared().bytes_per_second = bytes_per_second.max(1);
+    }
+
+    pub fn held_bytes(&self) -> usize {
+        self.link.shared().held_bytes
+    }
+
+    /// Unless it is [in doubt](Report::InDoubt), its job will not take effect.
+    pub fn cancel(&mut self) {
+        self.link.shared().is_cancelled = true;
+    }
+
+    /// When it is to go on without an answer.
+    pub fn due_ms(&self) -> u64 {
+        self.link.shared().due_ms
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.future.is_none()
+    }
+}
+
+impl fmt::Debug for Routine {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Routine").finish_non_exhaustive()
+    }
+}
+
+impl Shared {
+    fn has_answer(&self, number: u32) -> bool {
+        self.answers.get(&number).is_some_and(Option::is_some)
+    }
+}
+
+impl Link {
+    /// Must not be held over an `await`.
+    pub(crate) fn shared(&self) -> RefMut<'_, Shared> {
+        self.0.borrow_mut()
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.shared().now_ms
+    }
+
+    pub(crate) fn map(&self) -> Rc<Map> {
+        self.shared().map.clone()
+    }
+
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.shared().is_cancelled
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        let shared = &mut *self.shared();
+        shared.draws += 1;
+        mixed(mixed(shared.moment.seed).wrapping_add(shared.draws))
+    }
+
+    pub(crate) fn report(&self, report: Report) {
+        self.shared().reports.push(report);
+    }
+
+    /// Makes a call, and answers its number.
+    pub(crate) fn send(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
+        self.begin_call(group, request, (wait_ms, timeout_ms), false)
+    }
+
+    /// The same for an [optional](Outgoing::is_optional) call.
+    pub(crate) fn send_optional(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
+        self.begin_call(group, request, (wait_ms, timeout_ms), true)
+    }
+
+    fn begin_call(
+        &self,
+        group: GroupNumber,
+        request: &Request,
+        (wait_ms, timeout_ms): (u64, u64),
+        is_optional: bool,
+    ) -> u32 {
+        let shared = &mut *self.shared();
+        shared.calls = shared.calls.wrapping_add(1);
+        shared.answers.insert(shared.calls, None);
+        shared.reports.push(Report::Call(Outgoing {
+            number: Some(shared.calls),
+            group,
+            job: request.job(),
+            wait_ms,
+            timeout_ms,
+            has_rank_of_client: matches!(request, Request::AwaitTurn(..) | Request::LockInTurn { .. }),
+            is_optional,
+        }));
+        shared.calls
+    }
+
+    /// Makes a call whose answer does not matter.
+    pub(crate) fn tell(&self, group: GroupNumber, request: &Request) {
+        self.tell_all([group], request);
+    }
+
+    /// The same for several groups. Their calls share the memory of one job.
+    pub(crate) fn tell_all(&self, groups: impl IntoIterator<Item = GroupNumber>, request: &Request) {
+        let job = request.job();
+        for group in groups {
+            self.report(Report::Call(Outgoing {
+                number: None,
+                group,
+                job: job.clone(),
+                wait_ms: 0,
+                timeout_ms: TIMEOUT_MS,
+                has_rank_of_client: false,
+                is_optional: false,
+            }));
+        }
+    }
+
+    /// `None` if the call has failed.
+    pub(crate) async fn answer(&self, number: u32) -> Option<Reply> {
+        self.until(|shared| shared.has_answer(number)).await;
+        self.shared().answers.remove(&number).flatten().flatten()
+    }
+
+    pub(crate) async fn call(&self, group: GroupNumber, request: &Request) -> Option<Reply> {
+        self.answer(self.send(group, request, 0, TIMEOUT_MS)).await
+    }
+
+    /// Makes the calls at once. Their replies come in the same order.
+    pub(crate) async fn call_all(&self, calls: impl IntoIterator<Item = (GroupNumber, Request)>) -> Vec<Option<Reply>> {
+        let send = |(group, request)| self.send(group, &request, 0, TIMEOUT_MS);
+        self.answers(Vec::from_iter(calls.into_iter().map(send))).await
+    }
+
+    pub(crate) async fn answers(&self, numbers: Vec<u32>) -> Vec<Option<Reply>> {
+        let mut replies = Vec::with_capacity(numbers.len());
+        for number in numbers {
+            replies.push(self.answer(number).await);
+        }
+        replies
+    }
+
+    /// Waits until one of these calls has ended, or the routine is cancelled. Their replies are dropped.
+    pub(crate) async fn any(&self, numbers: &[u32]) {
+        (self.until(|shared| shared.is_cancelled || numbers.iter().any(|number| shared.has_answer(*number)))).await;
+        numbers
+            .iter()
+            .for_each(|number| _ = self.shared().answers.remove(number));
+    }
+
+    /// Waits until all these calls have ended (true), or for so long (false).
+    pub(crate) async fn end_within(&self, numbers: &[u32], ms: u64) -> bool {
+        let until_ms = self.now_ms().saturating_add(ms);
+        poll_fn(|_| {
+            let shared = &mut *self.shared();
+            let have_ended = numbers.iter().all(|number| shared.has_answer(*number));
+            if have_ended || shared.now_ms >= until_ms {
+                return Poll::Ready(have_ended);
+            }
+            shared.due_ms = until_ms;
+            Poll::Pending
+        })
+        .await
+    }
+
+    async fn until(&self, holds: impl Fn(&Shared) -> bool) {
+        poll_fn(|_| {
+            if holds(&self.shared()) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    /// With 0 it lets the node do other things.
+    pub(crate) async fn sleep(&self, ms: u64) {
+        let (until_ms, mut has_stopped) = (self.now_ms().saturating_add(ms), false);
+        poll_fn(|_| {
+            let shared = &mut *self.shared();
+            if std::mem::replace(&mut has_stopped, true) && shared.now_ms >= until_ms {
+                return Poll::Ready(());
+            }
+            shared.due_ms = until_ms;
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Waits until a page of so many bytes has taken its time at [the pace](Routine::set_pace). No lock may be held.
+    pub(crate) async fn keep_pace(&self, bytes: u64) {
+        let pause_ms = {
+            let shared = &mut *self.shared();
+            let page_us = (bytes.saturating_mul(1_000_000) / shared.bytes_per_second).min(PAUSE_US_MAX);
+            shared.page_began_us = (shared.page_began_us + page_us).max(shared.now_ms * 1_000);
+            shared.page_began_us / 1_000 - shared.now_ms
+        };
+        if pause_ms > 0 {
+            self.sleep(pause_ms).await;
+        }
+    }
+
+    /// A group has said where its slots end.
+    pub(crate) async fn on_moved(&self, group: GroupNumber, end: u16) {
+        self.report(Report::Narrowed(group, end));
+        self.await_map().await;
+    }
+
+    /// After [`Report::Narrowed`] the map may take a moment to show who has the other slots.
+    pub(crate) async fn await_map(&self) {
+        self.sleep(2).await;
+    }
+}

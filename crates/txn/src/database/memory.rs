@@ -1,0 +1,146 @@
+//! A driver for tests: a database over a map in memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::database::Database;
+use crate::language::Languages;
+use crate::model::answers::CallId;
+use crate::model::error::Error;
+use crate::model::job::Job;
+use crate::model::names::Name;
+use crate::model::page::{Page, Range};
+use crate::model::step::{Done, Ending, Given, Moment, Step};
+
+/// A group in memory.
+#[derive(Debug)]
+pub struct Memory {
+    pub records: BTreeMap<Name, Bytes>,
+    /// For the next job. Only the seed changes by itself.
+    pub moment: Moment,
+    /// Pages are cut to this length, as a store may cut them.
+    pub page_records_max: u32,
+    /// How many gets and scans it has served.
+    pub reads: usize,
+    /// How often jobs have paused.
+    pub pauses: usize,
+    /// The next job is aborted after so many steps, with [`Memory::ABORT`].
+    pub abort_after: Option<usize>,
+    /// A get of one of these records aborts its job.
+    pub corrupt: BTreeSet<Name>,
+    pub(crate) database: Database,
+    calls: u64,
+}
+
+impl Memory {
+    /// What `abort_after` ends a job with.
+    pub const ABORT: Error = Error::Stopped { after_ms: 0 };
+
+    /// An empty group that takes values of 1 MiB.
+    pub fn new(languages: Languages) -> Self {
+        Self {
+            records: BTreeMap::new(),
+            moment: Moment {
+                time_ms: 1_000,
+                wall_ms: 1_700_000_000_000,
+                value_bytes_max: 1 << 20,
+                ..Moment::default()
+            },
+            page_records_max: u32::MAX,
+            reads: 0,
+            pauses: 0,
+            abort_after: None,
+            corrupt: BTreeSet::new(),
+            database: Database::new(languages),
+            calls: 0,
+        }
+    }
+
+    /// Another leader takes over: only the records stay.
+    pub fn change_leader(&mut self) {
+        self.database = Database::new(self.database.languages().clone());
+    }
+
+    /// Lets time pass.
+    pub fn pass(&mut self, ms: u64) {
+        self.moment.time_ms += ms;
+        self.moment.wall_ms += ms;
+    }
+
+    /// Runs a job as the next call of caller 0.
+    pub fn call(&mut self, job: &Job) -> Done {
+        self.calls += 1;
+        self.submit(
+            CallId {
+                number: self.calls,
+                ..CallId::default()
+            },
+            job,
+        )
+    }
+
+    /// Runs a job and stores its writes.
+    pub fn submit(&mut self, call: CallId, job: &Job) -> Done {
+        self.database.begin(call, job, self.moment);
+        self.drive()
+    }
+
+    /// Sweeps until nothing is due.
+    pub fn sweep(&mut self) {
+        while self.sweep_once().ending == (Ending::Swept { is_more: true }) {}
+    }
+
+    /// Does one piece of the expiry sweep.
+    pub fn sweep_once(&mut self) -> Done {
+        self.database.begin_sweep(self.moment);
+        self.drive()
+    }
+
+    /// For what it tells of the sweep.
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
+    fn drive(&mut self) -> Done {
+        self.moment.seed = self.moment.seed.wrapping_add(1);
+        let (abort_after, mut steps, mut given) = (self.abort_after.take(), 0, Given::Nothing);
+        let done = loop {
+            if abort_after == Some(steps) {
+                self.database.abort(Self::ABORT);
+                given = Given::Nothing;
+            }
+            steps += 1;
+            given = match self.database.go_on(given) {
+                Step::Get(name) if self.corrupt.contains(&name) => {
+                    self.database.note_corrupt(name);
+                    self.database.abort(Error::Unreadable);
+                    Given::Nothing
+                }
+                Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
+                Step::Scan(range) => Given::Page(self.page(&range)),
+                Step::Pause => Given::Nothing,
+                Step::Done(done) => break done,
+            };
+            *(if given == Given::Nothing {
+                &mut self.pauses
+            } else {
+                &mut self.reads
+            }) += 1;
+        };
+        for (name, value) in &done.writes {
+            assert!((8..=4096).contains(&name.len()), "the store takes the name {name:?}");
+            match value {
+                Some(value) => self.records.insert(name.clone(), value.clone()),
+                None => self.records.remove(name),
+            };
+        }
+        done
+    }
+
+    fn page(&self, range: &Range) -> Page {
+        let found = range.direction.over(self.records.range::<Name, _>(range.names()));
+        let found = found.map(|(name, value)| (name.clone(), value.clone()));
+        Page::first(found, range.records_max.min(self.page_records_max), range.direction)
+    }
+}

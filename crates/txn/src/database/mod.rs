@@ -1,0 +1,368 @@
+//! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and
+//! collects its writes.
+
+pub(crate) mod memory;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use crate::coordinator::recovery::Errand;
+use crate::eviction;
+use crate::expiry::sweep;
+use crate::feed::language::FEED_LANGUAGE;
+use crate::feed::{self, trimming};
+use crate::language::{Language, LanguageId, Languages};
+use crate::model::answers::{Answer, AnswerKind, CallId};
+use crate::model::error::{Error, Result};
+use crate::model::job::{Job, Replies};
+use crate::model::limits::KEY_BYTES_MAX;
+use crate::model::names::{self, Name};
+use crate::model::root::Root;
+use crate::model::slots::slot_of;
+use crate::model::step::{Blocking, Done, Ending, Given, Moment, Step};
+use crate::mutants::{Mutant, active};
+use crate::participant::checkpoints;
+use crate::participant::language::GROUP_LANGUAGE;
+use crate::state::access::{Obstacle, Redirect};
+use crate::state::group;
+use crate::tx::{Tx, changed_keys, size};
+
+/// A lane that is forgotten costs one read.
+const NUMBERS_MAX: usize = 1 << 16;
+
+/// It ends with `None` if the replies are in the draft. An error aborts the job.
+pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
+
+/// Runs the jobs of one group, for one term of its leader. It remembers what it has written: the driver must log every
+/// [`Done`], or drop the database.
+pub struct Database {
+    languages: Languages,
+    pub(crate) tx: Rc<Tx>,
+    running: Option<Coroutine>,
+    /// The running call and its language; `None` for the expiry sweep.
+    call: Option<(CallId, LanguageId)>,
+    /// The running job, if it is a client's that blocks to take an element.
+    blocking: Option<Job>,
+    /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
+    numbers: BTreeMap<(u64, u32), u64>,
+}
+
+impl Database {
+    /// It reads the root with its first job.
+    pub fn new(languages: Languages) -> Self {
+        Self {
+            tx: Tx::new(languages.clone()),
+            languages: languages.with_builtin(),
+            running: None,
+            call: None,
+            blocking: None,
+            numbers: BTreeMap::new(),
+        }
+    }
+
+    pub fn languages(&self) -> &Languages {
+        &self.languages
+    }
+
+    /// Begins a job that this node has made, or has checked. `go_on(Given::Nothing)` follows.
+    pub fn begin(&mut self, call: CallId, job: &Job, moment: Moment) {
+        let language = self
+            .languages
+            .find(job.language())
+            .expect("a node makes and takes jobs only in its languages");
+        let coroutine = language.clone().begin(self.tx.clone(), call, job.clone());
+        self.start(Some((call, job.language())), moment, coroutine);
+        let is_blocking = moment.asker.blocking != Blocking::No && job.may_write() && job.language() != GROUP_LANGUAGE;
+        self.blocking = is_blocking.then(|| job.clone());
+        let draft = &mut self.tx.state().draft;
+        draft.may_write = job.may_write();
+        draft.replies_bytes_max = job.replies_bytes_max();
+        draft.is_new = !job.may_write()
+            || self
+                .numbers
+                .get(&(call.caller, call.lane))
+                .is_some_and(|&last| last < call.number);
+    }
+
+    /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
+    pub fn begin_sweep(&mut self, moment: Moment) {
+        self.start(None, moment, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
+        self.tx.state().draft.is_unchecked = true;
+    }
+
+    /// In a split bucket: what the group's leader should see to.
+    pub fn take_errands(&mut self) -> Vec<Errand> {
+        self.tx.state().take_errands()
+    }
+
+    /// In a whole bucket: see [`Tx::estimate_size`].
+    pub fn estimated_bytes(&self) -> u64 {
+        self.tx.state().estimated_bytes
+    }
+
+    /// In a split bucket: the size of the group's keys, unless it is being counted or some have just left.
+    pub fn group_bytes(&self) -> Option<u64> {
+        let state = self.tx.state();
+        let is_settled = state.scope.group().is_some_and(|group| !group.stored.has_leftovers);
+        state.root.bytes.filter(|_| is_settled)
+    }
+
+    /// In a split bucket: how many transactions have locks in the group.
+    pub fn lock_count(&self) -> usize {
+        self.tx.state().scope.group().map_or(0, |group| group.locks.len())
+    }
+
+    /// Runs the job until it needs something, or is done.
+    pub fn go_on(&mut self, given: Given) -> Step {
+        let running = self.running.as_mut().expect("a job has begun");
+        self.tx.given.set(given);
+        let result = match running.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => match self.tx.wanted.take().expect("a coroutine says why it stops") {
+                Ok(step) => return step,
+                Err(error) => Err(error),
+            },
+        };
+        self.running = None;
+        let is_stopped = self.tx.state().draft.obstacle.is_some();
+        let result = if is_stopped { Err(Error::OutOfReach) } else { result };
+        let ending = result.unwrap_or_else(|error| {
+            self.refuse(error);
+            None
+        });
+        Step::Done(self.finish(ending))
+    }
+
+    /// Ends the job: what it has not settled is taken back, and answered with this error.
+    /// `go_on(Given::Nothing)` follows.
+    pub fn abort(&mut self, error: Error) {
+        if let Some(running) = &mut self.running {
+            *running = Box::pin(std::future::ready(Err(error)));
+        }
+    }
+
+    /// Called before an abort because the store has found this record corrupt.
+    pub fn note_corrupt(&mut self, name: Name) {
+        self.tx.state().trims.on_corrupt(name);
+    }
+
+    /// The name of the key's head, to load it early. It is a guess until the first job has run.
+    pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
+        self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
+    }
+
+    /// See [`Language::later_keys`].
+    pub fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        let language = self.languages.find(job.language());
+        language.map(|language| language.later_keys(job)).unwrap_or_default()
+    }
+
+    fn start(&mut self, call: Option<(CallId, LanguageId)>, moment: Moment, coroutine: Coroutine) {
+        assert!(self.running.is_none(), "one job runs at a time");
+        (self.call, self.running) = (call, Some(coroutine));
+        self.tx.state().moment = moment;
+    }
+
+    fn refuse(&self, error: Error) {
+        let mut state = self.tx.state();
+        state.abort();
+        let language = self.call.and_then(|(_, language)| self.languages.find(language));
+        if let Some(language) = language.filter(|_| !matches!(error, Error::OverReplyLimit | Error::OutOfReach)) {
+            language.refuse(error, &mut state.draft.replies);
+        }
+    }
+
+    fn finish(&mut self, ending: Option<Ending>) -> Done {
+        let mut state = self.tx.state();
+        let mut signals = state.take_signals();
+        if state.draft.fed.is_on {
+            state.keep_all();
+        }
+        state.update_size();
+        let draft = std::mem::take(&mut state.draft);
+        if draft.may_write {
+            state.trims.writers_work = state.trims.writers_work.saturating_add(draft.work);
+            state.backlog.on_writer(draft.work);
+        } else if self.call.is_none() {
+            let root = state.root;
+            state.backlog.on_piece(draft.work, &root);
+        }
+        let mut writes = draft.writes.finish();
+        signals.extend(draft.plain_signals);
+        let is_coordinated = state.scope.granted().is_some();
+        state.note_for_copy(&writes);
+        if state.list_changes(&writes) {
+            signals.push(changed_keys::SIGNAL);
+        }
+        if state.write_feed(draft.fed, &mut writes) {
+            signals.push(feed::SIGNAL);
+        }
+        if state.stored_root.is_some_and(|stored| stored != state.root) && !is_coordinated {
+            state.stored_root = Some(state.root);
+            writes.push((names::ROOT, Some(state.root.encode())));
+        }
+        let is_timed_out = !draft.waits.is_empty();
+        // A pipeline just ends early.
+        let obstacle = draft.obstacle.filter(|_| draft.replies.is_empty());
+        let ending = match (ending, self.call) {
+            (Some(ending), _) => ending,
+            (None, None) => Ending::Swept { is_more: false },
+            (None, Some(_)) if !draft.is_new => Ending::Stale,
+            (None, Some(_)) if let Some(Obstacle::Locked(slot)) = obstacle => Ending::Blocked(state.await_slot(slot)),
+            (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
+            (None, Some((CallId { caller, lane, number }, _))) => {
+                let (kind, replies) = match obstacle {
+                    Some(Obstacle::Needs(need)) => {
+                        let end = state.scope.group().map_or(0, |group| group.slots().end);
+                        (AnswerKind::Redirected, Redirect { need, end }.to_bytes())
+                    }
+                    _ if is_timed_out => (AnswerKind::TimedOut, draft.replies.into()),
+                    _ => (AnswerKind::Done, draft.replies.into()),
+                };
+                let answer = Answer {
+                    number,
+                    time_ms: state.moment.time_ms,
+                    kind,
+                    replies: Replies(replies),
+                };
+                let is_unstored = obstacle.is_some() && active(Mutant::RedirectUnstored);
+                if draft.may_write && !is_coordinated && !is_unstored {
+                    if self.numbers.len() >= NUMBERS_MAX {
+                        self.numbers.clear();
+                    }
+                    self.numbers.insert((caller, lane), number);
+                    writes.push((names::answer(caller, lane), Some(answer.encode())));
+                }
+                answer.ending()
+            }
+        };
+        if let Some(((call, _), job)) = self.call.zip(self.blocking.take()) {
+            state.keep_turn((call, &job), &ending, &self.languages, &mut signals);
+        }
+        let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
+        // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
+        let has_untold = are_adopted && !draft.events.is_empty();
+        if has_untold {
+            state.draft.events = draft.events;
+        }
+        drop(state);
+        let wakes_sweep = !writes.is_empty()
+            && (self.languages.on_writes(&self.tx, &writes, are_adopted) || checkpoints::wants_checkpoint(&self.tx));
+        let wakes_sweep = wakes_sweep || has_untold;
+        Done {
+            wakes_sweep,
+            ending,
+            writes,
+            signals,
+            published: draft.published,
+            deleted: draft.deleted,
+            is_provisional: draft.is_provisional,
+            wakes_all: draft.wakes_all,
+            jobs: draft.jobs,
+        }
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Database")
+            .field("call", &self.call)
+            .finish_non_exhaustive()
+    }
+}
+
+async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
+    open(&tx).await?;
+    let now_ms = tx.moment().time_ms;
+    tx.state().backlog.now_ms = now_ms;
+    tx.state().look_at_locks();
+    if tx.state().root.restored.is_loading() || tx.state().awaits_slots() || tx.state().has_lost_split() {
+        return Ok(None);
+    }
+    let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
+    is_more |= !eviction::make_room_in_background(&tx).await;
+    // A language works by the shared records, such as which items expire.
+    if !tx.state().awaits_reconciling() {
+        is_more |= languages.sweep(&tx).await;
+    }
+    tx.settle();
+    is_more |= trimming::trim(&tx).await;
+    checkpoints::ask_for_checkpoint(&tx);
+    is_more |= group::delete_leftovers(&tx).await;
+    Ok(Some(Ending::Swept { is_more }))
+}
+
+pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
+    if !tx.state().draft.is_new {
+        if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
+            match Answer::decode(&record) {
+                Some(answer) if answer.number < call.number => {}
+                Some(_) if active(Mutant::MovedBeforeAnswer) && names_foreign_key(&*language, &tx, &job) => {}
+                Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
+                Some(_) if active(Mutant::ForgottenRunsAgain) => {}
+                Some(_) | None => return Ok(Some(Ending::Stale)),
+            }
+        }
+        tx.state().draft.is_new = true;
+    }
+    open(&tx).await?;
+    if job.may_write() && tx.state().has_size() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
+        let has_room = Box::pin(eviction::make_room(&tx)).await;
+        let mut state = tx.state();
+        state.settle();
+        // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
+        if has_room {
+            (state.draft.work, state.draft.work_at_pause) = (0, 0);
+        }
+    }
+    if !job.body().is_empty() {
+        if job.language() != GROUP_LANGUAGE {
+            tx.state().check_serving()?;
+        }
+        language.run(tx, &job).await?;
+    }
+    Ok(None)
+}
+
+fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
+    let mut is_foreign = false;
+    language.declare(job, &mut |keys| {
+        is_foreign |= keys.iter().any(|key| !tx.slots().contains(slot_of(key)));
+        false
+    });
+    is_foreign
+}
+
+/// Reads the root, once in a term. An abort goes back to here at most.
+async fn open(tx: &Tx) -> Result<()> {
+    if tx.state().stored_root.is_none() {
+        let root = match tx.get(&names::ROOT).await {
+            Some(record) => Root::decode(&record).ok_or(Error::Damaged)?,
+            None => Root {
+                salt: tx.random(),
+                ..Root::default()
+            },
+        };
+        if tx.moment().split.is_some() || tx.moment().may_split {
+            Box::pin(group::open(tx)).await?;
+        }
+        let mut state = tx.state();
+        state.root = root;
+        state.deletions.any = root.revision;
+    } else if tx.state().is_newly_split() {
+        Box::pin(group::open(tx)).await?;
+    }
+    let mut state = tx.state();
+    state.follow_map();
+    state.root.revision = state.root.revision.max(state.revision_min());
+    state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
+    (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);
+    state.stored_root = Some(state.root);
+    state.settle();
+    Ok(())
+}

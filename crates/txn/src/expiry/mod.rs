@@ -1,0 +1,4 @@
+//! Expiry.
+
+pub(crate) mod sweep;
+pub(crate) mod trims;

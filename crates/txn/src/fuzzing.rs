@@ -1,0 +1,206 @@
+//! For the fuzzer: no requests make a group's leader panic, nor leave records that its successor can't read.
+
+use bytes::Bytes;
+
+use crate::database::memory::Memory;
+use crate::language::Languages;
+use crate::model::feed::calls::Checkpoint;
+use crate::model::job::{Job, JobWriter};
+use crate::model::names;
+use crate::model::page::Range;
+use crate::model::slots::SlotRange;
+use crate::model::step::{Ending, Split};
+use crate::participant::checkpoints::Alignment;
+use crate::participant::effects::Effects;
+use crate::participant::language::GROUP_LANGUAGE;
+use crate::participant::split::{Handover, Piece};
+use crate::participant::turns::Place;
+use crate::protocol::fork::Fork;
+use crate::protocol::requests::{Held, Reads, Reply, Request};
+use crate::scripts::{SHA_BYTES, Script, Shelf};
+use crate::state::access::Redirect;
+use crate::state::group::claims::Rank;
+use crate::state::group::locks::{Mode, Wanted};
+
+pub(crate) fn group(slots: SlotRange) -> Memory {
+    let mut group = Memory::new(Languages::default());
+    group.moment.split = Some(Split { salt: 1, slots });
+    if slots.first > 0 {
+        group.call(&Request::TakeMappedSlots.job());
+    }
+    group
+}
+
+pub(crate) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
+    match group.call(job).ending {
+        Ending::Answered(replies) | Ending::TimedOut(replies) => Reply::from_bytes(&replies.0),
+        _ => None,
+    }
+}
+
+/// One of each kind, in an order that makes sense.
+fn samples(held: Held) -> Vec<Request> {
+    let head = Bytes::copy_from_slice(&names::head(1, names::place_in(9_000, 5), b"key"));
+    let (txn, writes) = (held.txn, vec![(head.clone(), Some(Bytes::from_static(b"\0\x07value")))]);
+    let effects = Effects {
+        revision: 7,
+        feed_kept_ms: 100,
+        writes: writes.clone(),
+        ..Effects::default()
+    };
+    let upper = SlotRange {
+        first: 8_192,
+        ..SlotRange::ALL
+    };
+    let wanted = Wanted {
+        txn,
+        mode: Mode::Exclusive,
+        slots: upper.into(),
+        age_ms: 0,
+        round: 0,
+    };
+    let piece = Piece {
+        writes: writes.clone(),
+        ..Piece::default()
+    };
+    let mut of_topics = writes.clone();
+    of_topics.push((names::topic_change(Some(9_000), 7, 2), Some("record".into())));
+    of_topics.push((names::topic_change(None, 0, 2), None));
+    let (attempt, from) = (1, Bytes::new());
+    let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
+        unreachable!("a group with slots makes an offer");
+    };
+    let handover = Handover {
+        inheritance: offer.inheritance.clone(),
+        fork: Fork {
+            parent: 0,
+            child: upper.first,
+            revision: 7,
+            wall_ms: 9,
+            is_dated: true,
+        },
+    };
+    let sha = Bytes::from_static(&[b'a'; SHA_BYTES]);
+    let place = Place {
+        rank: Rank::default(),
+        signals: vec!["\x02key".into()],
+    };
+    #[rustfmt::skip]
+    let all = vec![
+        Request::Lock(wanted.clone(), Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
+        Request::Prepare { held, home: 3, effects: effects.clone() },
+        Request::Decide { held, others: vec![4], effects: Effects { writes: of_topics, ..effects } },
+        Request::Peek(head.clone()),
+        Request::End { txn, is_committed: true },
+        Request::Get(held, head.clone()),
+        Request::Scan(held, Range::backwards(from.clone(), head, 5)),
+        Request::Await(held, vec!["\x02key".into()]),
+        Request::Outcome(txn),
+        Request::Forget(txn),
+        Request::Measure(from.clone()),
+        Request::Begin(8_192),
+        Request::Piece { attempt, number: 1 },
+        Request::Hand { held, attempt, pieces: 3, keys: 1 },
+        Request::Clear { attempt, from: from.clone() },
+        Request::Take { attempt, piece },
+        Request::Activate(handover.clone()),
+        Request::ActivateUnaligned(handover),
+        Request::Serves,
+        Request::TakeMappedSlots,
+        Request::Tail { after: 7, revision_min: 9 },
+        Request::Records { first: 0, from },
+        Request::Load { stage: 1, writes },
+        Request::Finish { stage: 1, flushes: 0, revision: 9 },
+        Request::Align(Alignment { kept_ms: 9, revision_min: 9, checkpoint: Some(Checkpoint { since: 9, start: 8 }) }),
+        Request::Rewind(9),
+        Request::KeepScript(Script { sha: sha.clone(), shelf: Shelf::Loaded, text: "return".into(), flushed: 0 }),
+        Request::HasScripts(vec![sha.clone()]),
+        Request::GetScript(sha),
+        Request::Turn,
+        Request::Replicated(upper),
+        Request::Offer(upper),
+        Request::Reread { slots: upper, from: Bytes::new() },
+        Request::Resume { offer, is_copied: true },
+        Request::Release(upper.first),
+        Request::AwaitTurn(held, place.clone()),
+        Request::IsAligned,
+        Request::Shared { held, from: names::STAMP, bytes: 100 },
+        Request::LockInTurn { wanted, reads: Reads::default(), place, queues: true },
+        Request::Leave(Rank::default()),
+    ];
+    all
+}
+
+/// Reads bytes as a reply, as a request, and in threes as changes to the samples: which one, where, and to what.
+pub fn take_untrusted(bytes: &[u8]) {
+    drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
+    for slots in [SlotRange::ALL, SlotRange::default()] {
+        let (mut group, mut held) = (group(slots), Held::default());
+        let mut raw = JobWriter::new(GROUP_LANGUAGE);
+        raw.out().extend_from_slice(bytes);
+        reply_to(&raw.finish(), &mut group);
+        for change in bytes.chunks_exact(3).take(64) {
+            let all = samples(held);
+            let mut job = all[usize::from(change[0]) % all.len()].job().as_bytes().to_vec();
+            // Language and flags stay.
+            job.iter_mut()
+                .skip(3)
+                .skip(change[1].into())
+                .take(1)
+                .for_each(|byte| *byte = change[2]);
+            let job = Job::from_bytes(job.into()).expect("it has a language");
+            if let Some(Reply::Granted(grant)) = reply_to(&job, &mut group) {
+                held.ticket = grant.ticket;
+            }
+            group.pass(u64::from(change[2]));
+            group.sweep_once();
+        }
+        group.change_leader();
+        let reply = reply_to(&Request::Renew(0).job(), &mut group);
+        assert_eq!(reply, Some(Reply::Done), "the next leader can read the group's records");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::state::group::prepared::Entry;
+
+    proptest! {
+        #[test]
+        fn no_changed_request_panics(bytes in vec(any::<u8>(), 0..150)) {
+            take_untrusted(&bytes);
+        }
+    }
+
+    #[test]
+    fn the_ledger_has_these_bytes_for_ever() {
+        let all = samples(Held { txn: 1, ticket: 2 });
+        let (Request::Lock(wanted, _), Request::Prepare { held, home, effects }) = (all[0].clone(), all[1].clone())
+        else {
+            panic!("they come first");
+        };
+        let (slots, floor) = (wanted.slots, 6);
+        let prepared = Entry::Prepared {
+            held,
+            home,
+            slots,
+            floor,
+            effects,
+        };
+        let bytes = b"\0\x01\x02\x03\x01\x80\x40\x80\x80\x01\x06\x07\0\0\0\x64\0\0\x01\
+                      \x0b\0\x01H\x8c\xa0\0\0\x05key\x01\x07\0\x07value";
+        assert_eq!(prepared.encode(), bytes[..]);
+        assert_eq!(
+            Entry::Decided {
+                txn: 1,
+                others: vec![4, 5]
+            }
+            .encode(),
+            [1, 1, 2, 4, 5][..]
+        );
+    }
+}

@@ -1,0 +1,332 @@
+//! What watchers, backups and restores ask of a group, and what it answers. Every group understands these jobs,
+//! whatever its own language is.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::feed::language::FEED_LANGUAGE;
+use crate::feed::{Position, Record, Records};
+use crate::model::codec::{Reader, put_bytes, put_number};
+use crate::model::error::Error;
+use crate::model::feed::entries::{put_write, writes_in};
+use crate::model::job::{Job, JobWriter, Replies};
+use crate::model::names::Name;
+use crate::model::page::Page;
+use crate::model::root::Root;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// Turns the bucket's topic on, or renews it: it goes on for so long, and keeps its records for so long. With 0 it
+    /// stays as it is. Answers a [`Mark`].
+    Mark { kept_ms: u64 },
+    /// Answers [`Records`] of the bucket's topic. Its call may wait for some.
+    Read(Position),
+    /// Answers a [`Page`] of the bucket's records from this name on, without answers and feed.
+    Page(Name),
+    /// Writes into a bucket that is being restored, unless a later `stage` has. The writes are as `put_write` has them.
+    Load { stage: u64, writes: Bytes },
+    /// Ends the restore: the bucket goes on from this mark, with revisions above the mark's and this one.
+    Finish { stage: u64, mark: Mark, revision: u64 },
+    /// Only for a split bucket: keeps the feed as `Mark` does, but locks nothing. Answers an [`Opening`].
+    Open { kept_ms: u64 },
+    /// Only for a split bucket, and a revision that an opening's checkpoint does not hold for. Answers the
+    /// [`Checkpoint`] that does.
+    Rewind(u64),
+    /// Only for a split bucket, whose groups ask for it: makes a checkpoint if one is due. Answers nothing.
+    Checkpoint,
+}
+
+/// Where a watch of a split bucket must begin. Each group counts its own revisions, so a change may follow a read and
+/// still have a lower revision than the one that the read has shown.
+///
+/// All changes up to `start` were made before any group reached `since`. That stays true for ever, and the default is
+/// true of every bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checkpoint {
+    pub since: u64,
+    pub start: u64,
+}
+
+/// What a new watch needs to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening {
+    /// All that was acknowledged before the call has a revision up to this one, and all later changes have higher ones.
+    pub revision: u64,
+    pub checkpoint: Checkpoint,
+}
+
+/// A moment of a bucket. All that was acknowledged before it has a revision up to its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Mark {
+    pub revision: u64,
+    /// The group's time.
+    pub time_ms: u64,
+    pub wall_ms: u64,
+    /// The bucket's root record.
+    pub root: Bytes,
+}
+
+/// Why a call was not done. Nothing was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Refusal {
+    /// The feed has all changes only after this revision.
+    TooOld {
+        floor: u64,
+    },
+    /// The bucket has come only to this revision.
+    TooNew {
+        last: u64,
+    },
+    DiskFull,
+    /// The leader could not read a record in time. Asking again may help.
+    Unreadable,
+    /// The call, a record or the reply has an unknown form, or the bucket is not being restored.
+    Malformed,
+}
+
+impl Call {
+    pub fn job(&self) -> Job {
+        let mut writer = JobWriter::new(FEED_LANGUAGE);
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        let out = writer.out();
+        match self {
+            Self::Mark { kept_ms } => put_numbers(out, &[1, *kept_ms]),
+            Self::Read(from) => put_numbers(out, &[2, from.revision, from.part.into()]),
+            Self::Page(from) => {
+                out.push(3);
+                out.extend_from_slice(from);
+            }
+            Self::Load { stage, writes } => {
+                put_numbers(out, &[4, *stage]);
+                out.extend_from_slice(writes);
+            }
+            Self::Finish { stage, mark, revision } => {
+                put_numbers(out, &[5, *stage, *revision]);
+                mark.encode(out);
+            }
+            Self::Open { kept_ms } => put_numbers(out, &[6, *kept_ms]),
+            Self::Rewind(revision) => put_numbers(out, &[7, *revision]),
+            Self::Checkpoint => out.push(8),
+        }
+        writer.finish()
+    }
+
+    pub(crate) fn of(job: &Job) -> Option<Self> {
+        let mut body = job.body();
+        let call = match body.byte()? {
+            1 => Self::Mark {
+                kept_ms: body.counter()?,
+            },
+            2 => Self::Read(take_position(&mut body)?),
+            3 => Self::Page(body.rest()),
+            4 => Self::Load {
+                stage: body.counter()?,
+                writes: body.rest(),
+            },
+            5 => Self::Finish {
+                stage: body.counter()?,
+                revision: body.counter()?,
+                mark: Mark::decode(&mut body)?,
+            },
+            6 => Self::Open {
+                kept_ms: body.counter()?,
+            },
+            7 => Self::Rewind(body.counter()?),
+            8 => Self::Checkpoint,
+            _ => return None,
+        };
+        (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
+    }
+
+    fn may_write(&self) -> bool {
+        match self {
+            Self::Mark { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
+            Self::Load { .. } | Self::Finish { .. } => true,
+            Self::Read(_) | Self::Page(_) | Self::Rewind(_) | Self::Checkpoint => false,
+        }
+    }
+}
+
+fn put_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
+    numbers.iter().for_each(|number| put_number(out, *number));
+}
+
+fn take_position(reader: &mut Reader<'_>) -> Option<Position> {
+    Some(Position {
+        revision: reader.number()?,
+        part: reader.number()?.try_into().ok()?,
+    })
+}
+
+/// Replies begin with 0, and then have what `read` takes; or they are a refusal.
+fn answer<T>(replies: &Replies, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, Refusal> {
+    let mut reader = Reader::new(&replies.0);
+    match reader.byte() {
+        Some(0) => read(&mut reader).ok_or(Refusal::Malformed),
+        Some(code) => Err(match (code, reader.number()) {
+            (1, Some(floor)) => Refusal::TooOld { floor },
+            (2, Some(last)) => Refusal::TooNew { last },
+            (3, _) => Refusal::DiskFull,
+            (4, _) => Refusal::Unreadable,
+            _ => Refusal::Malformed,
+        }),
+        None => Err(Refusal::Malformed),
+    }
+}
+
+impl Refusal {
+    /// The refusal in the replies to any call.
+    pub fn check(replies: &Replies) -> Result<(), Self> {
+        answer(replies, |_| Some(()))
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::TooOld { floor } => put_numbers(out, &[1, floor]),
+            Self::TooNew { last } => put_numbers(out, &[2, last]),
+            Self::DiskFull => out.push(3),
+            Self::Unreadable => out.push(4),
+            Self::Malformed => out.push(5),
+        }
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Unreadable | Error::Stopped { .. } => Self::Unreadable,
+            _ => Self::Malformed,
+        }
+    }
+}
+
+impl Mark {
+    /// Reads the replies to [`Call::Mark`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, Self::decode)
+    }
+
+    /// The first slot and the time of each group, which follow the mark in the replies of a split bucket.
+    pub fn group_times_of(replies: &Replies) -> Result<Vec<(u16, u64)>, Refusal> {
+        answer(replies, |reader| {
+            Self::decode(reader)?;
+            let mut times = Vec::new();
+            while !reader.is_empty() {
+                times.push((reader.number()?.try_into().ok()?, reader.number()?));
+            }
+            Some(times)
+        })
+    }
+
+    /// How many keys the bucket had.
+    pub fn keys(&self) -> u64 {
+        Root::decode(&self.root).map_or(0, |root| root.keys)
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.revision, self.time_ms, self.wall_ms]);
+        put_bytes(out, &self.root);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            revision: reader.counter()?,
+            time_ms: reader.number()?,
+            wall_ms: reader.number()?,
+            root: reader.bytes()?,
+        })
+    }
+}
+
+impl Checkpoint {
+    /// Reads the replies to [`Call::Rewind`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, Self::decode)
+    }
+
+    /// Every change that follows an answer with this revision has a higher one than the result. `None` if the revision
+    /// needs an earlier checkpoint.
+    pub fn start_for(self, revision: u64) -> Option<u64> {
+        (revision >= self.since).then_some(self.start.min(revision))
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.since, self.start]);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            since: reader.counter()?,
+            start: reader.counter()?,
+        })
+    }
+}
+
+impl Opening {
+    /// For a bucket with one group, where revisions are in the order of time.
+    pub fn at(revision: u64) -> Self {
+        let checkpoint = Checkpoint {
+            since: 0,
+            start: revision,
+        };
+        Self { revision, checkpoint }
+    }
+
+    /// Reads the replies to [`Call::Open`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, |reader| {
+            Some(Self {
+                revision: reader.counter()?,
+                checkpoint: Checkpoint::decode(reader)?,
+            })
+        })
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        put_number(out, self.revision);
+        self.checkpoint.encode(out);
+    }
+}
+
+impl Records {
+    pub(crate) fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, |reader| {
+            let (next, is_last) = (take_position(reader)?, reader.byte()? != 0);
+            let stored = writes_in(&reader.rest())?.into_iter();
+            let records = stored.map(|(name, value)| Record::from_stored(&name, &value?));
+            Some(Self {
+                records: records.collect::<Option<_>>()?,
+                next,
+                is_last,
+            })
+        })
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.next.revision, self.next.part.into(), self.is_last.into()]);
+        for (name, value) in self.records.iter().map(Record::stored) {
+            put_write(out, &name, Some(&value));
+        }
+    }
+}
+
+pub(crate) fn page_of(replies: &Replies) -> Result<Page, Refusal> {
+    answer(replies, |reader| {
+        let next = Some(reader.bytes()?).filter(|next| !next.is_empty());
+        let records = writes_in(&reader.rest())?.into_iter();
+        let records = records.map(|(name, value)| Some((name, value?)));
+        Some(Page {
+            records: records.collect::<Option<_>>()?,
+            next,
+        })
+    })
+}
+
+pub(crate) fn encode_page(page: &Page, out: &mut Vec<u8>) {
+    put_bytes(out, page.next.as_deref().unwrap_or_default());
+    for (name, value) in &page.records {
+        put_write(out, name, Some(value));
+    }
+}

@@ -1,0 +1,4 @@
+//! Model feed.
+
+pub(crate) mod calls;
+pub(crate) mod entries;

@@ -1,0 +1,149 @@
+//! A key's head: the main record that every key has. Flags in the first byte say which of the parts in brackets are
+//! present.
+//!
+//! ```text
+//! flags and kind | revision | [renewal] | [expiry: group's time, calendar] | [content type] | [id] | body
+//! ```
+
+use bytes::Bytes;
+
+use crate::model::codec::{Reader, put_bytes, put_number};
+
+const KIND: u8 = 0x0f;
+const HAS_RENEWAL: u8 = 0x10;
+const HAS_EXPIRY: u8 = 0x20;
+const HAS_CONTENT_TYPE: u8 = 0x40;
+const HAS_ID: u8 = 0x80;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Head {
+    /// Says how to read the body.
+    pub kind: Kind,
+    /// Of the last operation that changed the key: its token if it is a lock.
+    pub revision: u64,
+    /// The revision of a later [`Tx::renew`](crate::tx::Tx::renew). That keeps the token, but counts as a change.
+    pub renewal: Option<u64>,
+    /// `None` for a key that stays.
+    pub expiry: Option<Expiry>,
+    /// Empty unless a typed put gave one.
+    pub content_type: Bytes,
+    /// The key's further records lie under this id.
+    pub id: Option<u64>,
+    /// The string, or what a collection keeps in its head.
+    pub body: Bytes,
+}
+
+/// The type of a value. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    String = 0,
+    Hash = 1,
+    List = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// The last millisecond of the group's time in which the key exists.
+    pub at_ms: u64,
+    /// The same moment by the calendar of the leader that set it.
+    pub wall_ms: u64,
+}
+
+impl Head {
+    /// The ttl began somewhere within a millisecond, so all of the last one must pass.
+    pub fn is_expired(&self, time_ms: u64) -> bool {
+        self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
+    }
+
+    /// Looks at a stored head without decoding it.
+    pub(crate) fn has_expiry(record: &[u8]) -> bool {
+        record.first().is_some_and(|flags| flags & HAS_EXPIRY != 0)
+    }
+
+    pub(crate) fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
+        let numbers = if self.expiry.is_some() || self.id.is_some() {
+            56
+        } else {
+            12
+        };
+        let mut out = Vec::with_capacity(numbers + self.content_type.len() + self.body.len());
+        out.push(self.kind as u8);
+        put_number(&mut out, revision);
+        if let Some(renewal) = renewal {
+            out[0] |= HAS_RENEWAL;
+            put_number(&mut out, renewal);
+        }
+        if let Some(expiry) = self.expiry {
+            out[0] |= HAS_EXPIRY;
+            put_number(&mut out, expiry.at_ms);
+            put_number(&mut out, expiry.wall_ms);
+        }
+        if !self.content_type.is_empty() {
+            out[0] |= HAS_CONTENT_TYPE;
+            put_bytes(&mut out, &self.content_type);
+        }
+        if let Some(id) = self.id {
+            out[0] |= HAS_ID;
+            put_number(&mut out, id);
+        }
+        out.extend_from_slice(&self.body);
+        out.into()
+    }
+
+    /// `None` if the record is damaged, or of a later version.
+    pub fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        let first = reader.byte()?;
+        let has = |flag: u8| first & flag != 0;
+        Some(Self {
+            kind: *Kind::ALL.get(usize::from(first & KIND))?,
+            revision: reader.counter()?,
+            renewal: if has(HAS_RENEWAL) {
+                Some(reader.counter()?)
+            } else {
+                None
+            },
+            expiry: if has(HAS_EXPIRY) {
+                Some(Expiry {
+                    at_ms: reader.number()?,
+                    wall_ms: reader.number()?,
+                })
+            } else {
+                None
+            },
+            content_type: if has(HAS_CONTENT_TYPE) {
+                reader.bytes()?
+            } else {
+                Bytes::new()
+            },
+            id: if has(HAS_ID) { Some(reader.number()?) } else { None },
+            body: reader.rest(),
+        })
+    }
+}
+
+impl Kind {
+    /// By their numbers.
+    pub const ALL: [Self; 6] = [
+        Self::String,
+        Self::Hash,
+        Self::List,
+        Self::Set,
+        Self::SortedSet,
+        Self::Stream,
+    ];
+
+    /// True if a job that finds nothing after this signal shows that there is nothing for others either. The readers
+    /// of a stream or of the changed keys each wait for other entries.
+    pub fn is_taken_once(signal: &[u8]) -> bool {
+        signal.first() < Some(&(Self::Stream as u8))
+    }
+
+    /// The signal that a key of this kind has got elements.
+    pub(crate) fn signal(self, key: &[u8]) -> Bytes {
+        [&[self as u8], key].concat().into()
+    }
+}

@@ -1,0 +1,208 @@
+//! Jobs and their replies. A job is a batch of operations that a node sends to the leader at once. Its body and its
+//! replies are opaque to all but its language.
+//!
+//! ```text
+//! in language 0:  flags | body
+//! in another:     0x80 | language | flags | body
+//! flags:          limit on replies (6 bits) | is a transaction | may write
+//! ```
+
+use std::ops::Range;
+
+use bytes::{Bytes, BytesMut};
+
+use crate::language::LanguageId;
+use crate::model::codec::Reader;
+use crate::model::limits::{ENVELOPE_BYTES, JobLimits};
+use crate::participant::language::GROUP_LANGUAGE;
+
+const MAY_WRITE: u8 = 1;
+const TRANSACTION: u8 = 2;
+/// A limit of 0 is none. Another n means 2^n bytes, or from `LIMIT_STEPS_FROM` on n - 31 steps.
+const LIMIT_SHIFT: u32 = 2;
+/// Release 0.2 knows no steps. They are used only above [`JobLimits::SMALL`].
+const LIMIT_STEPS_FROM: u8 = 32;
+const LIMIT_STEP_BYTES: usize = 4 << 20;
+const LIMIT_POWER_MAX: usize = 32 << 20;
+/// As flags this would be a limit of one step, which every release writes as a power of two.
+const LANGUAGE_FOLLOWS: u8 = LIMIT_STEPS_FROM << LIMIT_SHIFT;
+
+/// A language, flags, a body, and the key that the body declares. A job with an empty body does nothing.
+#[derive(Clone, Debug, Eq)]
+pub struct Job {
+    bytes: Bytes,
+    /// Where in `bytes` the declared key lies; `0..0` if there is none.
+    key: Range<u32>,
+}
+
+/// The encoded replies of a job. There are none if the first one exceeded [`Job::replies_bytes_max`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replies(pub Bytes);
+
+impl Job {
+    /// A job that another node has sent. It must pass [`Languages::check`](crate::language::Languages::check) before it runs.
+    pub fn from_bytes(bytes: Bytes) -> Option<Self> {
+        // A coordinator's request may carry all that another job has written.
+        let bytes_max = if bytes.starts_with(&[LANGUAGE_FOLLOWS, GROUP_LANGUAGE.0]) {
+            JobLimits::LARGE.writes_bytes + ENVELOPE_BYTES
+        } else {
+            JobLimits::LARGE.job_bytes
+        };
+        let is_sound = (flags_at(&bytes) + 1..=bytes_max).contains(&bytes.len());
+        is_sound.then_some(Self { bytes, key: 0..0 })
+    }
+
+    #[inline]
+    pub fn as_bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    #[inline]
+    pub fn language(&self) -> LanguageId {
+        match self.bytes[..] {
+            [LANGUAGE_FOLLOWS, language, ..] => LanguageId(language),
+            _ => LanguageId(0),
+        }
+    }
+
+    /// What the language has written.
+    #[inline]
+    pub fn body(&self) -> Reader<'_> {
+        Reader::after(&self.bytes, flags_at(&self.bytes) + 1)
+    }
+
+    /// False if running the job twice does no harm. It may still delete expired keys.
+    #[inline]
+    pub fn may_write(&self) -> bool {
+        self.flags() & MAY_WRITE != 0
+    }
+
+    /// True if it takes effect as a whole or not at all.
+    #[inline]
+    pub fn is_transaction(&self) -> bool {
+        self.flags() & TRANSACTION != 0
+    }
+
+    /// Declares the key that the job uses first. `find` answers a part of the body.
+    pub fn declaring(mut self, find: impl FnOnce(&Self) -> Option<&[u8]>) -> Self {
+        if let Some(key) = find(&self) {
+            let start = key.as_ptr().addr().wrapping_sub(self.bytes.as_ptr().addr());
+            let is_inside = start <= self.bytes.len() && key.len() <= self.bytes.len() - start;
+            assert!(is_inside, "a job declares a part of its body");
+            self.key = start as u32..(start + key.len()) as u32;
+        }
+        self
+    }
+
+    pub fn first_key(&self) -> Option<Bytes> {
+        (self.key.start > 0).then(|| self.bytes.slice(self.key.start as usize..self.key.end as usize))
+    }
+
+    /// Limits the replies to so many bytes, rounded down: to a power of two up to 32 MiB. What exceeds them is taken
+    /// back, and the job ends before it. So this job may end without any reply.
+    pub fn limit_replies(&mut self, bytes: usize) {
+        let bits = if bytes < LIMIT_POWER_MAX + LIMIT_STEP_BYTES {
+            bytes.max(2).ilog2() as u8
+        } else {
+            LIMIT_STEPS_FROM - 1 + (bytes / LIMIT_STEP_BYTES).min(32) as u8
+        };
+        let mut job = BytesMut::from(std::mem::take(&mut self.bytes));
+        let at = flags_at(&job);
+        job[at] = job[at] & (MAY_WRITE | TRANSACTION) | bits << LIMIT_SHIFT;
+        self.bytes = job.freeze();
+    }
+
+    /// The most bytes of replies that the caller takes.
+    pub fn replies_bytes_max(&self) -> usize {
+        match self.flags() >> LIMIT_SHIFT {
+            0 => usize::MAX,
+            bits @ ..LIMIT_STEPS_FROM => 1 << bits,
+            bits => usize::from(bits + 1 - LIMIT_STEPS_FROM) * LIMIT_STEP_BYTES,
+        }
+    }
+
+    /// The job without so many bytes at its end, and without a declared key.
+    pub fn without_last(&self, bytes: usize, may_write: bool) -> Self {
+        let mut rest = self.bytes[..self.bytes.len() - bytes].to_vec();
+        rest[flags_at(&self.bytes)] &= !MAY_WRITE | u8::from(may_write);
+        JobWriter(rest).finish()
+    }
+
+    /// A job that does nothing. As a repeat of this one's call it gets the stored answer, or stores an empty one.
+    pub fn emptied(&self) -> Self {
+        let mut writer = JobWriter::new(self.language());
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        writer.finish()
+    }
+
+    #[inline]
+    fn flags(&self) -> u8 {
+        self.bytes[flags_at(&self.bytes)]
+    }
+}
+
+/// The declared key follows from the bytes, so a job stays equal to itself on its way to another node.
+impl PartialEq for Job {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
+}
+
+#[inline]
+fn flags_at(job: &[u8]) -> usize {
+    if job.first() == Some(&LANGUAGE_FOLLOWS) { 2 } else { 0 }
+}
+
+/// Encodes a job. The caller keeps it within its [`JobLimits`].
+#[derive(Clone, Debug)]
+pub struct JobWriter(Vec<u8>);
+
+impl JobWriter {
+    /// A job that only reads, with an empty body.
+    pub fn new(language: LanguageId) -> Self {
+        let mut out = Vec::with_capacity(192);
+        if language != LanguageId(0) {
+            out.extend([LANGUAGE_FOLLOWS, language.0]);
+        }
+        out.push(0);
+        Self(out)
+    }
+
+    /// The job must not run twice.
+    pub fn set_may_write(&mut self) {
+        self.set(MAY_WRITE);
+    }
+
+    /// The job takes effect as a whole or not at all.
+    pub fn set_transaction(&mut self) {
+        self.set(TRANSACTION);
+    }
+
+    /// The encoding so far, to append the body to.
+    #[inline]
+    pub fn out(&mut self) -> &mut Vec<u8> {
+        &mut self.0
+    }
+
+    /// The size of the job so far.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The job, without a declared key.
+    pub fn finish(self) -> Job {
+        Job {
+            bytes: self.0.into(),
+            key: 0..0,
+        }
+    }
+
+    #[inline]
+    fn set(&mut self, flag: u8) {
+        let at = flags_at(&self.0);
+        self.0[at] |= flag;
+    }
+}

@@ -1,0 +1,336 @@
+//! The key space layout: the names of all records, as drawn in `docs/internals/transactions.md`. Numbers are
+//! big-endian.
+//!
+//! The first eight bytes are a generation (2), a space (1) and a place (5). A flush begins a new generation, and
+//! generation 0 holds what outlasts it. The place is a hash for records that are read singly, and 0 for those that are
+//! scanned together, since the store is fastest that way. A language may name records itself, with any number but 0 for
+//! a generation, in other spaces than `E`, `H` and `X`. Those belong to no key, and no flush concerns them.
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::model::page::Range;
+use crate::model::slots::slot_of;
+
+/// The name of a record: 8 to 4,096 bytes, ordered by bytes.
+pub type Name = Bytes;
+
+pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
+pub(crate) const ANSWERS: &[u8] = b"\0\0A";
+/// The state of a split bucket's group.
+pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
+pub(crate) const LEDGER: &[u8] = b"\0\0B";
+pub(crate) const NOTES: &[u8] = b"\0\0N";
+/// What a transaction has the groups do to their topics. No such record is ever stored.
+pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
+/// When the groups were split.
+pub(crate) const SPLITS: &[u8] = b"\0\0E";
+/// The spaces of a language's own records that every group has. All its others lie in the slots of their places.
+pub const SHARED_SPACES: &[u8] = b"MNOSTWZ";
+/// In a split bucket: the revision of the last change of the records that all groups have. Its name is the highest, so
+/// a copy that is cut short lacks it.
+pub const STAMP: Name = Bytes::from_static(b"\xfe\xffZ\0\0\0\0\0");
+/// The lasting space whose names are a time and a key.
+pub const TIMED_KEYS: u8 = b'e';
+/// In a split bucket, the 14 bits of a place above these are the slot.
+const BITS_BELOW_SLOT: u32 = 26;
+/// Places are below this.
+pub const PLACES: u64 = 1 << 40;
+/// The bytes that all records under one id have in common.
+pub const ELEMENT_PREFIX_BYTES: usize = 11;
+
+pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
+    let mut name = SmallVec::from_slice(&front(generation, b'H', place));
+    name.extend_from_slice(key);
+    name
+}
+
+/// The start and the end of the heads from `place` on.
+pub(crate) fn heads_from(generation: u16, place: u64) -> (Name, Name) {
+    let start = front(generation, b'H', place);
+    (joined(&start, &[]), end_of(&start[..3]))
+}
+
+/// The start and the end of a generation's elements and heads.
+pub(crate) fn of_keys(generation: u16) -> (Name, Name) {
+    (joined(&front(generation, b'E', 0), &[]), heads_from(generation, 0).1)
+}
+
+/// The place and the key in the name of a head.
+pub fn split_head(name: &Name) -> Option<(u64, Bytes)> {
+    Some((u64::from_be_bytes(*name.first_chunk()?) % PLACES, name.slice(8..)))
+}
+
+pub(crate) fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
+    let mut prefix = [b'E'; ELEMENT_PREFIX_BYTES];
+    prefix[..2].copy_from_slice(&generation.to_be_bytes());
+    prefix[3..].copy_from_slice(&mixed(id).to_be_bytes());
+    joined(&prefix, parts)
+}
+
+/// `None` if it is no element.
+pub(crate) fn place_of_element(name: &[u8]) -> Option<u64> {
+    let front = name.first_chunk::<8>().filter(|front| front[2] == b'E')?;
+    Some(u64::from_be_bytes(*front) % PLACES)
+}
+
+pub(crate) fn expiry(generation: u16, at_ms: u64, key: &[u8]) -> Name {
+    joined(&front(generation, b'X', 0), &[&at_ms.to_be_bytes(), key])
+}
+
+/// The time and the key in the name of an expiry.
+pub(crate) fn split_expiry(name: &[u8]) -> Option<(u64, &[u8])> {
+    let (at_ms, key) = name.get(8..)?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*at_ms), key))
+}
+
+pub(crate) fn note(number: u64) -> Name {
+    joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
+}
+
+/// A note in a split bucket. It belongs to the slot of its id.
+pub(crate) fn note_at(revision: u64, id: u64) -> Name {
+    joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
+}
+
+/// The same for a trim. It must not replace the note of a key that was deleted at this revision.
+pub(crate) fn trim_note_at(revision: u64, id: u64) -> Name {
+    joined(&note_at(revision, id), &[b"t"])
+}
+
+pub(crate) fn ledger_entry(index: u32) -> Name {
+    joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
+}
+
+/// A record for a topic, in the group that has the slot. Without a slot it closes the topic in all groups.
+pub(crate) fn topic_change(slot: Option<u16>, revision: u64, topic: u64) -> Name {
+    let place = slot.map_or(PLACES - 1, |slot| place_in(slot, 0));
+    joined(&front(0, b'D', place), &[&revision.to_be_bytes(), &topic.to_be_bytes()])
+}
+
+/// It lies in its group's first slot, and so never moves.
+pub(crate) fn split(first: u16, revision: u64) -> Name {
+    joined(&front(0, b'E', place_in(first, 0)), &[&revision.to_be_bytes()])
+}
+
+pub(crate) fn answer(caller: u64, lane: u32) -> Name {
+    let place = mixed(mixed(caller) ^ u64::from(lane));
+    joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &lane.to_be_bytes()])
+}
+
+/// The answer to a write with a request id. It lies among the answers to calls, and is swept with them.
+pub(crate) fn request(hash: u64, key: &[u8]) -> Name {
+    joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
+}
+
+/// A name that a flush leaves alone.
+pub fn lasting(space: u8, rest: &[u8]) -> Name {
+    joined(&front(0, b'L', space.into()), &[rest])
+}
+
+pub(crate) fn topic(topic: u64) -> Name {
+    joined(&front(0, b'G', 0), &[&topic.to_be_bytes()])
+}
+
+pub(crate) fn split_topic(name: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*name.get(8..)?.first_chunk()?))
+}
+
+pub(crate) fn feed_record(topic: u64, revision: u64, part: u32) -> Name {
+    let parts: [&[u8]; 3] = [&topic.to_be_bytes(), &revision.to_be_bytes(), &part.to_be_bytes()];
+    joined(&front(0, b'F', 0), &parts)
+}
+
+/// The revision and the part of the first record that can have this name, or a higher one.
+pub(crate) fn split_feed_record(name: &[u8]) -> Option<(u64, u32)> {
+    let (revision, rest) = name.get(16..)?.split_first_chunk()?;
+    let (part, rest) = rest.split_first_chunk()?;
+    let part = u32::from_be_bytes(*part).checked_add((!rest.is_empty()).into())?;
+    Some((u64::from_be_bytes(*revision), part))
+}
+
+/// True if a record can have this name.
+#[inline]
+pub fn is_name(name: &[u8]) -> bool {
+    (8..=4096).contains(&name.len())
+}
+
+/// True for a name that the feed and backups have: any but those of root, answers and the feed itself.
+#[inline]
+pub fn is_data(name: &[u8]) -> bool {
+    is_name(name) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
+}
+
+/// The next range of such names, and where the one after it begins.
+pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
+    let (first, second) = (start_of(b"\0\0L"), start_of(b"\0\0S"));
+    let from = start_of(&from[..from.len().min(4097)]);
+    if from < ROOT {
+        (Range::forwards(from.max(first), ROOT, records_max), Some(second))
+    } else {
+        (Range::forwards(from.max(second), start_of(&[0xff]), records_max), None)
+    }
+}
+
+/// Which groups of a split bucket have a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Home {
+    /// The one that owns this slot.
+    Slot(u16),
+    /// All have the same, such as libraries. Only their [caches of scripts](crate::scripts) may differ.
+    Everywhere,
+    /// Each has its own: root, answers, feed and ledger.
+    Group,
+}
+
+pub fn home_of(name: &[u8]) -> Home {
+    match name {
+        [0, 0, b'L', 0, 0, 0, 0, TIMED_KEYS, _, _, _, _, _, _, _, _, key @ ..] => Home::Slot(slot_of(key)),
+        [0, 0, b'L', ..] => Home::Everywhere,
+        [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Home::Slot(slot_of(&name[23..])),
+        [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
+            Home::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
+        }
+        [0, 0, b'D', 0xff, 0xff, ..] => Home::Everywhere,
+        [0, 0, b'D' | b'E', ..] => Home::Slot(slot_in(name)),
+        [0, 0, ..] | [] | [_] | [_, _] => Home::Group,
+        [_, _, b'H' | b'E', ..] => Home::Slot(slot_in(name)),
+        [_, _, b'X', ..] => name.get(16..).map_or(Home::Group, |key| Home::Slot(slot_of(key))),
+        [_, _, space, ..] if SHARED_SPACES.contains(space) => Home::Everywhere,
+        _ => Home::Slot(slot_in(name)),
+    }
+}
+
+/// The slot of a name's place.
+pub fn slot_in(name: &[u8]) -> u16 {
+    u16::from_be_bytes([3, 4].map(|at| name.get(at).copied().unwrap_or(0))) >> 2
+}
+
+/// The lowest name in this slot that has the generation and the space of another.
+pub(crate) fn at_slot(name: &[u8], slot: u16) -> Name {
+    start_of(&[&name[..3], &(slot << 2).to_be_bytes()].concat())
+}
+
+/// True for a record that counts for the size: a head or an element, or one of a language's items in the spaces 0 to 7
+/// and `I`. A job must have read such a record before it replaces it.
+#[inline]
+pub(crate) fn has_weight(name: &[u8], generation: u16) -> bool {
+    match name {
+        [0, 0, ..] => false,
+        [_, _, b'E' | b'H', ..] => generation_of(name) == generation,
+        _ => matches!(name.get(2), Some(..8 | b'I')),
+    }
+}
+
+/// The generation of a head, an element or an expiry; 0 for all else.
+pub(crate) fn generation_of(name: &[u8]) -> u16 {
+    match name {
+        [high, low, b'E' | b'H' | b'X', ..] => u16::from_be_bytes([*high, *low]),
+        _ => 0,
+    }
+}
+
+#[inline]
+pub(crate) fn is_head(name: &[u8]) -> bool {
+    generation_of(name) > 0 && name.get(2) == Some(&b'H')
+}
+
+pub(crate) fn is_expiry(name: &[u8]) -> bool {
+    generation_of(name) > 0 && name.get(2) == Some(&b'X')
+}
+
+/// The place of a head in a split bucket.
+#[inline]
+pub(crate) fn place_in(slot: u16, hash: u64) -> u64 {
+    (u64::from(slot) << BITS_BELOW_SLOT) | (hash % (1 << BITS_BELOW_SLOT))
+}
+
+/// The id whose elements lie in this slot. Each revision below 2^50 gives another one. Only many rescues lead beyond
+/// that, and then ids go on at a place that is as good as random.
+pub(crate) fn id_in(slot: u16, revision: u64) -> u64 {
+    let revision = revision ^ mixed(revision >> 50);
+    unmixed((u64::from(slot) << 50) | (revision.reverse_bits() >> 14))
+}
+
+/// The lowest name that begins with `prefix`.
+pub(crate) fn start_of(prefix: &[u8]) -> Name {
+    joined(prefix, &[&[0; 8][prefix.len().min(8)..]])
+}
+
+/// The lowest name above all that begin with `prefix`. No name begins with 0xff.
+pub fn end_of(prefix: &[u8]) -> Name {
+    let last = prefix
+        .iter()
+        .rposition(|&byte| byte < 0xff)
+        .expect("generations are below 0xff00");
+    start_of(&[&prefix[..last], &[prefix[last] + 1]].concat())
+}
+
+/// Scatters numbers, one to one: the last step of SplitMix64.
+pub(crate) fn mixed(number: u64) -> u64 {
+    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ (number >> 31)
+}
+
+/// The inverse of [`mixed`].
+fn unmixed(number: u64) -> u64 {
+    let number = (number ^ (number >> 31) ^ (number >> 62)).wrapping_mul(0x3196_42b2_d24d_8ec3);
+    let number = (number ^ (number >> 27) ^ (number >> 54)).wrapping_mul(0x96de_1b17_3f11_9089);
+    number ^ (number >> 30) ^ (number >> 60)
+}
+
+fn front(generation: u16, space: u8, place: u64) -> [u8; 8] {
+    ((u64::from(generation) << 48) | (u64::from(space) << 40) | (place % PLACES)).to_be_bytes()
+}
+
+fn joined(first: &[u8], parts: &[&[u8]]) -> Name {
+    let mut name = Vec::with_capacity(first.len() + parts.iter().map(|part| part.len()).sum::<usize>());
+    name.extend_from_slice(first);
+    parts.iter().for_each(|part| name.extend_from_slice(part));
+    name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_records_of_a_key_have_its_slot() {
+        let (key, slot) = (b"key", slot_of(b"key"));
+        let id = id_in(slot, 77);
+        for name in [
+            head(3, place_in(slot, u64::MAX), key).to_vec().into(),
+            element(3, id, &[b"part"]),
+            expiry(3, 9, key),
+            note_at(78, id),
+            trim_note_at(78, id),
+            request(5, key),
+            lasting(TIMED_KEYS, b"12345678key"),
+            topic_change(Some(slot), 1, 2),
+            split(slot, 1),
+            at_slot(b"\0\x07I", slot),
+        ] {
+            assert_eq!(home_of(&name), Home::Slot(slot), "{name:?}");
+        }
+        assert_ne!(id, id_in(slot, 77 + (1 << 50)));
+        for name in [
+            lasting(b's', b"0123456789"),
+            topic_change(None, 1, 2),
+            start_of(b"\0\x01T"),
+            STAMP,
+        ] {
+            assert_eq!(home_of(&name), Home::Everywhere, "{name:?}");
+        }
+        for name in [
+            ROOT,
+            GROUP,
+            answer(1, 2),
+            ledger_entry(1),
+            topic(0),
+            feed_record(0, 1, 2),
+        ] {
+            assert_eq!(home_of(&name), Home::Group, "{name:?}");
+        }
+    }
+}

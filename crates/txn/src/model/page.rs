@@ -1,0 +1,145 @@
+//! Ranges of records, read a page at a time and in either direction.
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::names::{Name, is_name};
+
+/// The order in which a range is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    /// From the lowest name up.
+    Forwards,
+    /// From the highest name down.
+    Backwards,
+}
+
+impl Direction {
+    /// `Less` if `a` is read before `b`.
+    #[inline]
+    pub fn order<T: Ord + ?Sized>(self, a: &T, b: &T) -> Ordering {
+        match self {
+            Self::Forwards => a.cmp(b),
+            Self::Backwards => b.cmp(a),
+        }
+    }
+
+    /// Ascending items in this order.
+    #[inline]
+    pub fn over<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
+        std::iter::from_fn(move || match self {
+            Self::Forwards => items.next(),
+            Self::Backwards => items.next_back(),
+        })
+    }
+}
+
+/// Asks for records in the order of their names. The bounds are the same in both directions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    /// The lowest name.
+    pub start: Bytes,
+    /// The first name above the range.
+    pub end: Bytes,
+    /// At least 1.
+    pub records_max: u32,
+    pub direction: Direction,
+}
+
+impl Range {
+    pub fn forwards(start: Bytes, end: Bytes, records_max: u32) -> Self {
+        Self {
+            start,
+            end,
+            records_max,
+            direction: Direction::Forwards,
+        }
+    }
+
+    pub fn backwards(start: Bytes, end: Bytes, records_max: u32) -> Self {
+        Self {
+            start,
+            end,
+            records_max,
+            direction: Direction::Backwards,
+        }
+    }
+
+    /// The names in it, to look up in a map.
+    pub fn names(&self) -> std::ops::Range<&Name> {
+        &self.start..(&self.end).max(&self.start)
+    }
+
+    /// Leaves what remains after a page with this [`Page::next`].
+    pub fn advance(&mut self, next: Option<Bytes>) {
+        match (next, self.direction) {
+            (Some(next), Direction::Forwards) => self.start = next,
+            (Some(next), Direction::Backwards) => self.end = next,
+            (None, _) => self.start = self.end.clone(),
+        }
+    }
+}
+
+/// The first records of a range. A page may be short, or empty, before the range ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// All records of the range below `next`, in order. Backwards: all from `next` up, the highest first.
+    pub records: Vec<(Name, Bytes)>,
+    /// The `start` of the rest of the range, or backwards its `end`; `None` if there is no rest.
+    pub next: Option<Bytes>,
+}
+
+impl Page {
+    /// The first page of a range, of at most `records_max` of these records, which come in its direction.
+    pub(crate) fn first(records: impl Iterator<Item = (Name, Bytes)>, records_max: u32, direction: Direction) -> Page {
+        let records_max = records_max.max(1) as usize;
+        let records = records.take(records_max.saturating_add(1)).collect();
+        Page { records, next: None }.cut(records_max, direction)
+    }
+
+    /// The page after newer writes; `None` is a deletion. They lie in the range, and come in its direction.
+    pub fn overlaid<'a>(self, range: &Range, newer: impl Iterator<Item = (&'a Name, Option<&'a Bytes>)>) -> Page {
+        let (direction, records_max, next) = (range.direction, range.records_max.max(1) as usize, self.next);
+        let is_covered = |name: &Name| match (&next, direction) {
+            (Some(next), Direction::Forwards) => name < next,
+            (Some(next), Direction::Backwards) => name >= next,
+            (None, _) => true,
+        };
+        let mut records = Vec::with_capacity(self.records.len());
+        let mut older = self.records.into_iter().peekable();
+        for (name, value) in newer.take_while(|(name, _)| is_covered(name)) {
+            let is_earlier = |(old, _): &(Name, Bytes)| direction.order(old, name).is_lt();
+            records.extend(std::iter::from_fn(|| older.next_if(is_earlier)));
+            older.next_if(|(old, _)| old == name);
+            records.extend(value.map(|value| (name.clone(), value.clone())));
+            if records.len() > records_max {
+                break;
+            }
+        }
+        records.extend(older);
+        Page { records, next }.cut(records_max, direction)
+    }
+
+    /// For a page that another node has sent.
+    pub(crate) fn fits(&self, range: &Range) -> bool {
+        let is_inside = |name: &Name| is_name(name) && range.names().contains(&name);
+        let goes_on = |next: &Name| (&range.start..=&range.end).contains(&next);
+        self.records.len() <= range.records_max as usize
+            && self.records.iter().all(|(name, _)| is_inside(name))
+            && self.next.as_ref().is_none_or(goes_on)
+    }
+
+    fn cut(mut self, records_max: usize, direction: Direction) -> Page {
+        if self.records.len() > records_max {
+            let border = match direction {
+                Direction::Forwards => records_max,
+                Direction::Backwards => records_max - 1,
+            };
+            self.next = Some(self.records[border].0.clone());
+            self.records.truncate(records_max);
+        }
+        self
+    }
+}

@@ -1,0 +1,211 @@
+//! The root record, which holds a bucket's counters: the version of the layout, then the fields of `Root` as numbers.
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
+
+use crate::model::codec::{Reader, put_number};
+use crate::model::names;
+use crate::model::slots::{SLOTS, slot_of};
+use crate::model::step::Moment;
+
+const VERSION: u8 = 4;
+/// Generations are used in turn. The expiry sweep empties one before it is used again.
+pub(crate) const GENERATIONS: u64 = 0xfe00;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Root {
+    /// Seeds the hash of keys, so that no list of keys collides in every bucket.
+    pub salt: u64,
+    /// The last revision that was given out.
+    pub revision: u64,
+    /// How many heads the current generation has.
+    pub keys: u64,
+    /// The last id that was given out.
+    pub id: u64,
+    pub flushes: u64,
+    pub flushes_swept: u64,
+    /// The notes from `notes_swept` up to this number wait for the expiry sweep.
+    pub notes: u64,
+    pub notes_swept: u64,
+    /// No key expires before this time of the group. It is stored only if it is not 0, or something follows.
+    pub expiry_held_until_ms: u64,
+    /// The size of a bucket that has a limit, once it is counted.
+    pub bytes: Option<u64>,
+    /// In version 2, this and `restored` stand before the two fields above.
+    pub feed: Feed,
+    pub restored: Restored,
+    /// In a split bucket: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
+    /// stored in version 4, after the date of the feed.
+    pub calendar_shift_ms: Option<u64>,
+    /// Heads lie in the order of their slots. It is not stored.
+    pub is_split: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Feed {
+    /// How many topics have a record.
+    pub topics: u64,
+    /// How long the bucket's topic keeps its records; 0 while it is off.
+    pub kept_ms: u64,
+    /// The sweep turns it off after this time of the group.
+    pub until_ms: u64,
+    /// In a bucket that is split, or may be: no later record has an earlier date. It is stored in version 3, after
+    /// `restored`.
+    pub wall_ms: u64,
+}
+
+/// All zero in a bucket that does not come from a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Restored {
+    /// The highest stage that was loaded.
+    pub stage: u64,
+    /// Rescues raise revisions from here.
+    pub revision_min: u64,
+    /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
+    /// too.
+    pub time_shift_ms: u64,
+}
+
+impl Feed {
+    #[inline]
+    pub(crate) fn is_on(self) -> bool {
+        self.kept_ms > 0
+    }
+
+    /// The date of a change in a split bucket. It is no earlier than that of any change that it depends on, so the
+    /// changes up to a date make a consistent state.
+    pub(crate) fn date(&mut self, moment: &Moment) -> u64 {
+        if !moment.is_wall_unsound || self.wall_ms == 0 {
+            self.wall_ms = self.wall_ms.max(moment.wall_ms);
+        }
+        self.wall_ms
+    }
+}
+
+impl Restored {
+    pub(crate) const FINISHED: u64 = u64::MAX;
+
+    /// True while the records don't fit the root, so that nothing may be swept or evicted.
+    #[inline]
+    pub(crate) fn is_loading(self) -> bool {
+        (1..Self::FINISHED).contains(&self.stage)
+    }
+}
+
+impl Root {
+    pub(crate) fn generation(&self) -> u16 {
+        (self.flushes % GENERATIONS) as u16 + 1
+    }
+
+    pub(crate) fn hash(&self, key: &[u8]) -> u64 {
+        let hash = XxHash3_64::oneshot_with_seed(self.salt, key);
+        if self.is_split {
+            names::place_in(slot_of(key), hash)
+        } else {
+            hash
+        }
+    }
+
+    /// Keys of one class share their last deletion. There are as many classes as slots, but a tag does not choose one.
+    pub(crate) fn class(&self, key: &[u8]) -> u16 {
+        XxHash3_64::oneshot_with_seed(self.salt, key) as u16 % SLOTS
+    }
+
+    pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
+        names::head(self.generation(), self.hash(key), key)
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(48);
+        self.encode_into(&mut out);
+        out.into()
+    }
+
+    /// It is written in the oldest version that holds it.
+    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
+        let (feed, restored) = (self.feed, self.restored);
+        let version = match self.calendar_shift_ms {
+            Some(_) => 4,
+            None => 1 + u8::from((feed, restored) != Default::default()) + u8::from(feed.wall_ms > 0),
+        };
+        out.push(version);
+        let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_number(out, *number));
+        put(&[self.salt, self.revision, self.keys, self.id]);
+        put(&[self.flushes, self.flushes_swept, self.notes, self.notes_swept]);
+        if version > 1 {
+            put(&[feed.topics, feed.kept_ms, feed.until_ms]);
+            put(&[restored.stage, restored.revision_min, restored.time_shift_ms]);
+        }
+        if version > 2 {
+            put(&[feed.wall_ms]);
+        }
+        put(self.calendar_shift_ms.as_slice());
+        if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
+            put(&[self.expiry_held_until_ms]);
+        }
+        put(self.bytes.as_slice());
+    }
+
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        let version = reader.byte().filter(|version| (1..=VERSION).contains(version))?;
+        let mut root = Self {
+            salt: reader.number()?,
+            revision: reader.counter()?,
+            keys: reader.counter()?,
+            id: reader.counter()?,
+            flushes: reader.counter()?,
+            flushes_swept: reader.counter()?,
+            notes: reader.counter()?,
+            notes_swept: reader.counter()?,
+            ..Self::default()
+        };
+        if version > 1 {
+            root.feed = Feed {
+                topics: reader.counter()?,
+                kept_ms: reader.number()?,
+                until_ms: reader.number()?,
+                wall_ms: 0,
+            };
+            root.restored = Restored {
+                stage: reader.number()?,
+                revision_min: reader.counter()?,
+                time_shift_ms: reader.number()?,
+            };
+        }
+        if version > 2 {
+            root.feed.wall_ms = reader.number()?;
+        }
+        if version > 3 {
+            root.calendar_shift_ms = Some(reader.number()?);
+        }
+        if !reader.is_empty() {
+            root.expiry_held_until_ms = reader.number()?;
+        }
+        if !reader.is_empty() {
+            root.bytes = Some(reader.counter()?);
+        }
+        Some(root)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_root_with_a_steady_calendar_has_these_bytes_for_ever() {
+        let root = Root {
+            salt: 1,
+            calendar_shift_ms: Some(7),
+            bytes: Some(9),
+            ..Root::default()
+        };
+        assert_eq!(
+            root.encode(),
+            [4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 9][..]
+        );
+        assert_eq!(Root::decode(&root.encode()), Some(root));
+    }
+}

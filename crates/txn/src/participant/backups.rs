@@ -1,0 +1,181 @@
+//! A group's part in watches, backups and restores.
+//!
+//! A group has *closed* a revision if its own is that high, and no writer's lock was granted below it. No change will
+//! get that revision or a lower one then. Feed records stay in the group that wrote them, also when their slots leave.
+
+use bytes::Bytes;
+
+use crate::feed::language::{self, RESTORE_STEP, is_due};
+use crate::feed::{self, Position, Record, Topic};
+use crate::model::error::Result;
+use crate::model::feed::calls::Refusal;
+use crate::model::feed::entries::Write;
+use crate::model::head::Head;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Home, Name};
+use crate::model::root::{Restored, Root};
+use crate::mutants::{Mutant, active};
+use crate::participant::checkpoints;
+use crate::participant::effects::retimed;
+use crate::protocol::requests::{Reply, is_shipped};
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// The stage of a group that has all its records, and goes through them.
+const REBUILDING: u64 = Restored::FINISHED - 1;
+/// A reader holds so many bytes of each group's feed, and the rest of a revision.
+const TAIL_BYTES: usize = 128 << 10;
+
+/// How far a restored group has come with its records. A new leader begins at the start.
+#[derive(Clone, Default)]
+pub(crate) struct Rebuild {
+    from: Name,
+    keys: u64,
+}
+
+pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply> {
+    if tx.state().awaits_slots() {
+        return Ok(Reply::Busy);
+    }
+    match tx.feed_floor().await? {
+        Some(floor) if after >= floor => {}
+        floor => {
+            let floor = floor.unwrap_or(tx.last_revision());
+            return Ok(Reply::Refused(Refusal::TooOld { floor }));
+        }
+    }
+    // A full disk may take no entry, and reads would wait behind it.
+    if !tx.moment().is_full {
+        checkpoints::raise(tx, revision_min);
+    }
+    let (slots, revision) = (tx.slots(), tx.last_revision());
+    let mut closed = tx.state().closed();
+    if revision <= after {
+        tx.state().draft.waits.push(feed::SIGNAL);
+    }
+    let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
+    'pages: while next.revision <= closed {
+        let page = tx.records(Topic::BUCKET, next, PAGE_RECORDS_MAX / 4).await?;
+        for record in page.records {
+            let (at, last) = (
+                record.position.revision,
+                records.last().map(|last: &Record| last.position.revision),
+            );
+            if at > closed || (bytes >= TAIL_BYTES && last < Some(at)) {
+                closed = closed.min(at - 1);
+                break 'pages;
+            }
+            bytes += record.payload.len();
+            records.push(record);
+        }
+        if page.is_last {
+            break;
+        }
+        next = page.next;
+    }
+    Ok(Reply::Tail {
+        slots,
+        revision,
+        closed,
+        records,
+    })
+}
+
+impl State {
+    /// The last revision that the group has closed.
+    pub(crate) fn closed(&mut self) -> u64 {
+        let locked = self.group().locks.floor();
+        if active(Mutant::ClosedIgnoresLocks) {
+            return self.root.revision;
+        }
+        self.root.revision.min(locked)
+    }
+}
+
+pub(crate) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {
+    let own = tx.state().group().slots();
+    if !own.contains(first) {
+        return if own.is_empty() {
+            Reply::Busy
+        } else {
+            Reply::Moved(own.end)
+        };
+    }
+    let mut page = language::page(tx, from).await;
+    page.records.retain(|(name, _)| match names::home_of(name) {
+        Home::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
+        home => home == Home::Everywhere && first == 0,
+    });
+    Reply::Page(page, own.end)
+}
+
+pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
+    let own = state.group().slots();
+    let is_foreign = |(name, _): &Write| matches!(names::home_of(name), Home::Slot(slot) if !own.contains(slot));
+    match is_due(&state.root, stage) {
+        _ if state.moment.is_full => return Reply::Refused(Refusal::DiskFull),
+        _ if writes.iter().any(is_foreign) => return Reply::Moved(own.end),
+        Err(refusal) => return Reply::Refused(refusal),
+        Ok(false) => return Reply::Done,
+        Ok(true) => (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None),
+    }
+    for (mut name, record) in writes {
+        if names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
+            // The original had another salt.
+            let (generation, key) = (names::generation_of(&name), &name[8..]);
+            name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
+        }
+        state.draft.write(name, record);
+    }
+    Reply::Done
+}
+
+/// The records come from groups with other times, so expiries are set anew by the calendar.
+pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> Reply {
+    let root = tx.state().root;
+    if root.restored.stage == Restored::FINISHED {
+        return Reply::Done;
+    } else if root.restored.stage != REBUILDING && is_due(&root, stage) != Ok(true) {
+        return Reply::Refused(Refusal::Malformed);
+    }
+    let Rebuild { from, mut keys } = tx.state().group().rebuild.clone();
+    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let page = tx.scan(range).await;
+    let state = &mut *tx.state();
+    (state.root.restored.stage, state.root.flushes, state.root.bytes) = (REBUILDING, flushes, None);
+    let (time_ms, wall_ms) = (state.moment.time_ms, state.moment.wall_ms);
+    for (name, record) in page.records {
+        let is_flushed = ![0, state.root.generation()].contains(&names::generation_of(&name));
+        if is_flushed && !active(Mutant::RestoreCountsFlushed) {
+            state.draft.write(name, None);
+        } else if names::is_head(&name) {
+            keys += 1;
+            let record = retimed(&name, record, |expiry| {
+                time_ms.saturating_add(expiry.wall_ms).saturating_sub(wall_ms)
+            });
+            if let Some(expiry) = Head::decode(&record).and_then(|head| head.expiry) {
+                state.replace_expiry(&name[8..], None, Some(expiry.at_ms));
+                state.draft.write(name, Some(record));
+            }
+        }
+    }
+    if let Some(from) = page.next.or(after) {
+        state.group().rebuild = Rebuild { from, keys };
+        return Reply::More(Name::new());
+    }
+    let revision_min = revision + RESTORE_STEP;
+    let root = Root {
+        revision: revision_min + state.moment.revision_min,
+        keys,
+        flushes_swept: flushes,
+        restored: Restored {
+            stage: Restored::FINISHED,
+            revision_min,
+            ..state.root.restored
+        },
+        ..state.root
+    };
+    state.begin_anew(root);
+    state.sweep.on_note(&names::start_of(names::NOTES));
+    Reply::Done
+}

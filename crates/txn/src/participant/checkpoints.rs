@@ -1,0 +1,333 @@
+//! A group's part in [`Checkpoint`]s. It tells how far it has come, rises when it is asked to, and asks for a
+//! checkpoint while it has changes that none covers. The group of slot 0, which never moves, stores them.
+//!
+//! ```text
+//! record:  0 | 'F' | place 0 | TOPIC (8) | since (8) | 0 (4)     start | the group's time
+//! ```
+
+use std::cell::Cell;
+
+use serde::{Deserialize, Serialize};
+
+use crate::feed;
+use crate::model::error::Result;
+use crate::model::feed::calls::{Call, Checkpoint, Refusal};
+use crate::model::names::{self, Name};
+use crate::model::slots::SlotRange;
+use crate::mutants::{Mutant, active};
+use crate::protocol::requests::{NUMBER_MAX, Reply, decode, encode};
+use crate::tx::Tx;
+use crate::tx::walk::Walk;
+
+/// No language's topic has this number, since those are revisions.
+const TOPIC: u64 = 1 << 62;
+/// While a bucket is written and its feed is on, it gets a checkpoint this often, in milliseconds. That costs two
+/// entries in each group, and bounds what a watch from a bare revision shows too early.
+const EVERY_MS: u64 = 1_000;
+/// After a pause so many may follow each other, so that an occasional write is covered at once.
+const BURST: u64 = 8;
+/// A checkpoint stays for so long after the next one, or for as long as the feed's records.
+const KEPT_MS_MIN: u64 = 60_000;
+/// Each new checkpoint deletes at most so many old ones.
+const DELETED_MAX: u32 = 4;
+
+/// What a group does before it tells its [`Standing`]. Repeating it does no harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Alignment {
+    /// See [`Call::Mark`].
+    pub kept_ms: u64,
+    pub revision_min: u64,
+    pub checkpoint: Option<Checkpoint>,
+}
+
+/// How far a group has come, or all groups together.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub slots: SlotRange,
+    pub revision: u64,
+    /// No further change will have this revision, or a lower one.
+    pub closed: u64,
+    /// No change so far has a higher revision.
+    pub changed: u64,
+    /// The feed has all changes after this revision; 0 while it is off.
+    pub floor: u64,
+    pub latest: Checkpoint,
+}
+
+/// What a leader remembers for its term. A new one takes its group for just changed.
+#[derive(Default)]
+struct Progress {
+    /// The revisions after `changed` up to `raised` were skipped.
+    changed: Cell<u64>,
+    raised: Cell<u64>,
+    /// The start of the last checkpoint.
+    covered: Cell<u64>,
+    asks_at_ms: Cell<u64>,
+    /// Each turn moves it on by `EVERY_MS`. It may be a burst ahead of the time.
+    turns_until_ms: Cell<u64>,
+    /// No stored checkpoint has a lower `since`.
+    oldest: Cell<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    start: u64,
+    time_ms: u64,
+}
+
+impl Alignment {
+    pub(crate) fn is_sound(&self) -> bool {
+        let Checkpoint { since, start } = self.checkpoint.unwrap_or_default();
+        self.kept_ms.max(self.revision_min).max(since).max(start) < NUMBER_MAX
+    }
+}
+
+impl Progress {
+    fn changed(&self, revision: u64) -> u64 {
+        if revision == self.raised.get() {
+            self.changed.get()
+        } else {
+            revision
+        }
+    }
+}
+
+/// Skips to a revision, which wakes the feed's readers.
+pub(crate) fn raise(tx: &Tx, revision: u64) {
+    let progress = tx.memo::<Progress>();
+    let state = &mut *tx.state();
+    if revision > state.root.revision {
+        progress.changed.set(progress.changed(state.root.revision));
+        progress.raised.set(revision);
+        state.root.revision = revision;
+        state.draft.plain_signals.push(feed::SIGNAL);
+        if active(Mutant::CloseUnlogged) {
+            state.stored_root = Some(state.root);
+        }
+    }
+}
+
+/// A transaction may be applied at a revision that the group has skipped since it granted the lock.
+pub(crate) fn on_transaction(tx: &Tx, revision: u64) {
+    tx.memo::<Progress>().changed.update(|changed| changed.max(revision));
+}
+
+pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
+    let (moment, revision) = (tx.moment(), tx.last_revision());
+    let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
+    // A renewal is a write too: whoever gets an answer relies on the feed for `kept_ms` from now.
+    let must_write = alignment.kept_ms > 0 || alignment.revision_min > revision || alignment.checkpoint.is_some();
+    let is_barred = turns_feed_on && bars_feed(tx, revision);
+    if is_barred || tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
+        return Ok(Reply::Busy);
+    } else if moment.is_full && must_write {
+        return Ok(Reply::Refused(Refusal::DiskFull));
+    }
+    // A full disk may take no entry, and reads would wait behind it.
+    if !moment.is_full {
+        tx.keep_feed(alignment.kept_ms, revision).await?;
+    }
+    let (slots, progress) = (tx.slots(), tx.memo::<Progress>());
+    if let Some(checkpoint) = alignment.checkpoint.filter(|_| slots.first == 0) {
+        store(tx, checkpoint).await;
+    }
+    let latest = match slots.first {
+        0 => find(tx, NUMBER_MAX).await,
+        _ => Checkpoint::default(),
+    };
+    let floor = tx.feed_floor().await?.unwrap_or(0);
+    raise(tx, alignment.revision_min);
+    if let Some(checkpoint) = alignment.checkpoint {
+        progress.covered.update(|covered| covered.max(checkpoint.start));
+        progress.asks_at_ms.set(0);
+    }
+    let state = &mut *tx.state();
+    Ok(Reply::Standing(Standing {
+        slots,
+        revision: state.root.revision,
+        closed: state.closed(),
+        changed: progress.changed(state.root.revision),
+        floor,
+        latest,
+    }))
+}
+
+/// True if the feed must not begin after this revision yet. A writer of all slots may be a mark, whose backup needs the
+/// feed from the revision of its grant on. The group can rise beyond that meanwhile, as when a split begins.
+fn bars_feed(tx: &Tx, revision: u64) -> bool {
+    let state = &mut *tx.state();
+    let group = state.group();
+    group.ledger.bars_feed() || group.locks.has_writer_below(group.slots(), revision)
+}
+
+fn name_of(since: u64) -> Name {
+    names::feed_record(TOPIC, since, 0)
+}
+
+fn read(name: &[u8], record: &[u8]) -> Option<(u64, Stored)> {
+    Some((names::split_feed_record(name)?.0, decode(record)?))
+}
+
+/// The last checkpoint that holds for a revision. Each earlier one holds too, so a damaged one is passed over.
+pub(crate) async fn find(tx: &Tx, revision: u64) -> Checkpoint {
+    let mut walk = Walk::backwards(name_of(0), name_of(revision + 1), 1);
+    while let Some((name, record)) = walk.next(tx).await {
+        if let Some((since, Stored { start, .. })) = read(&name, &record) {
+            return Checkpoint { since, start };
+        }
+    }
+    Checkpoint::default()
+}
+
+async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
+    if find(tx, since).await.start >= start {
+        return;
+    }
+    let (time_ms, progress) = (tx.moment().time_ms, tx.memo::<Progress>());
+    let kept_ms = tx.state().root.feed.kept_ms.max(KEPT_MS_MIN);
+    let mut walk = Walk::new(name_of(progress.oldest.get()), name_of(since), DELETED_MAX + 1);
+    let mut earlier = None;
+    for _ in 0..=DELETED_MAX {
+        let Some((name, record)) = walk.next(tx).await else {
+            break;
+        };
+        let stored = read(&name, &record);
+        // An idle bucket hands out the revisions of an old checkpoint, so that ages from the time of the next one.
+        if (stored.as_ref()).is_some_and(|(_, next)| next.time_ms.saturating_add(kept_ms) >= time_ms) {
+            break;
+        }
+        if let Some(earlier) = earlier.replace(name) {
+            tx.delete(earlier);
+            progress
+                .oldest
+                .update(|oldest| stored.map_or(oldest, |(since, _)| since));
+        }
+    }
+    tx.put(name_of(since), encode(&Stored { start, time_ms }));
+}
+
+/// Limits the rate of checkpoints, however many groups ask for them.
+pub(crate) fn take_turn(tx: &Tx) -> Reply {
+    let (now_ms, progress) = (tx.moment().time_ms, tx.memo::<Progress>());
+    tx.state().draft.is_provisional = true;
+    let until_ms = progress.turns_until_ms.get().max(now_ms) + EVERY_MS;
+    if until_ms - now_ms > BURST * EVERY_MS {
+        return Reply::Busy;
+    }
+    progress.turns_until_ms.set(until_ms);
+    Reply::Done
+}
+
+/// True if the sweep is to ask for a checkpoint. The pool of tables has a feed for its backups, but no watchers.
+#[inline]
+pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
+    if !tx.is_split() || !tx.state().root.feed.is_on() {
+        return false;
+    }
+    let (moment, progress) = (tx.moment(), tx.memo::<Progress>());
+    let is_uncovered = progress.changed(tx.last_revision()) > progress.covered.get();
+    is_uncovered && moment.time_ms >= progress.asks_at_ms.get() && moment.has_split_recovery && !moment.may_split
+}
+
+/// A part of the sweep.
+pub(crate) fn ask_for_checkpoint(tx: &Tx) {
+    if wants_checkpoint(tx) {
+        tx.memo::<Progress>().asks_at_ms.set(tx.moment().time_ms + EVERY_MS / 2);
+        tx.run_apart(Call::Checkpoint.job());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::memory::Memory;
+    use crate::fuzzing::{group, reply_to};
+    use crate::protocol::requests::Request;
+
+    fn align(group: &mut Memory, alignment: Alignment) -> Standing {
+        match reply_to(&Request::Align(alignment).job(), group) {
+            Some(Reply::Standing(standing)) => standing,
+            other => panic!("{other:?} is no standing"),
+        }
+    }
+
+    fn store(group: &mut Memory, since: u64, start: u64) {
+        let alignment = Alignment {
+            kept_ms: 0,
+            revision_min: since,
+            checkpoint: Some(Checkpoint { since, start }),
+        };
+        align(group, alignment);
+    }
+
+    fn start_for(group: &mut Memory, revision: u64) -> u64 {
+        match reply_to(&Request::Rewind(revision).job(), group) {
+            Some(Reply::Checkpoint(checkpoint)) => checkpoint.start,
+            other => panic!("{other:?} is no checkpoint"),
+        }
+    }
+
+    #[test]
+    fn a_revision_has_the_last_checkpoint_before_it_until_the_next_one_is_old() {
+        let mut group = group(SlotRange::ALL);
+        store(&mut group, 10, 7);
+        group.pass(10 * KEPT_MS_MIN);
+        store(&mut group, 20, 19);
+        store(&mut group, 20, 18);
+        store(&mut group, 30, 29);
+        group.change_leader();
+        let starts = |group: &mut Memory| [9, 10, 19, 20, 99].map(|revision| start_for(group, revision));
+        assert_eq!(starts(&mut group), [0, 7, 7, 19, 29]);
+
+        group.pass(KEPT_MS_MIN + 1);
+        store(&mut group, 40, 39);
+        assert_eq!(starts(&mut group), [0, 0, 0, 0, 39]);
+        assert_eq!(start_for(&mut group, 30), 29);
+    }
+
+    #[test]
+    fn a_group_asks_for_checkpoints_only_while_its_feed_has_changes_that_none_covers() {
+        let mut group = group(SlotRange::ALL);
+        group.moment.has_split_recovery = true;
+        let asks = |group: &mut Memory| {
+            group.pass(EVERY_MS);
+            !group.sweep_once().jobs.is_empty()
+        };
+        // The beginning of a split takes a revision.
+        group.call(&Request::Begin(8_192).job());
+        assert!(!asks(&mut group));
+        let keep = Alignment {
+            kept_ms: 3_600_000,
+            ..Alignment::default()
+        };
+        assert_eq!(align(&mut group, keep).changed, 1);
+        assert!(asks(&mut group));
+        store(&mut group, 2, 1);
+        assert_eq!(align(&mut group, keep).changed, 1);
+        assert!(!asks(&mut group));
+        group.call(&Request::Begin(8_192).job());
+        assert!(asks(&mut group));
+    }
+
+    #[test]
+    fn after_a_burst_of_turns_there_is_one_a_second() {
+        let mut group = group(SlotRange::ALL);
+        let turns = |group: &mut Memory| {
+            let replies = (0..3 * BURST).map(|_| reply_to(&Request::Turn.job(), group));
+            replies.filter(|reply| *reply == Some(Reply::Done)).count() as u64
+        };
+        assert_eq!(turns(&mut group), BURST);
+        group.pass(EVERY_MS);
+        assert_eq!(turns(&mut group), 1);
+        group.pass(100 * EVERY_MS);
+        assert_eq!(turns(&mut group), BURST);
+    }
+
+    #[test]
+    fn a_checkpoint_has_these_bytes_for_ever() {
+        let mut group = group(SlotRange::ALL);
+        store(&mut group, 10, 7);
+        let name = b"\0\0F\0\0\0\0\0\x40\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x0a\0\0\0\0";
+        assert_eq!(group.records[&name[..]], b"\x07\xe8\x07"[..]);
+    }
+}

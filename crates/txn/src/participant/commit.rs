@@ -1,0 +1,376 @@
+//! A group's part in a transaction. The first of its groups is its *home*, which is not prepared but decides.
+//!
+//! Grants and reads are answered at once, from records that may never be committed. That is safe, because every
+//! transaction later shows its tickets in a request that is answered only once all before it is committed, and a
+//! majority has confirmed the leader. A home that has lost the lock never gets its ticket back, so "aborted" is final.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::coordinator::routing::map::GroupNumber;
+use crate::eviction::make_room;
+use crate::model::error::{Error, Result};
+use crate::model::feed::calls::Refusal;
+use crate::model::limits::{KEY_BYTES_MAX, PIPELINE_BYTES};
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
+use crate::model::slots::SLOTS;
+use crate::mutants::{Mutant, active};
+use crate::participant::effects::Effects;
+use crate::protocol::requests::{Held, Reads, Reply};
+use crate::scripts::{self, Script};
+use crate::state::group::locks::{Lock, Mode, TxnId, Wanted};
+use crate::state::group::prepared::{Decision, Entry};
+use crate::state::held_locks::{Appendix, Grant, GroupSize};
+use crate::state::leader::State;
+use crate::tx::Tx;
+use crate::tx::statistics::Statistics;
+
+pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
+    // Nothing can be evicted from slots that are locked, so a writer's room is made first.
+    if wanted.mode == Mode::Exclusive && tx.state().has_size() {
+        Box::pin(make_room(tx)).await;
+        tx.settle();
+    }
+    let drawn = tx.random();
+    let ticket = match take_lock(&mut tx.state(), &wanted, drawn) {
+        Ok(ticket) => ticket,
+        Err(refusal) => return refusal,
+    };
+    let (mut heads, mut bytes) = (Vec::new(), 0);
+    let keys = reads.keys.iter().filter(|key| key.len() <= KEY_BYTES_MAX);
+    let of_keys = keys.map(|key| Bytes::copy_from_slice(&tx.state().root.head_name(key)));
+    for name in of_keys.chain(reads.names) {
+        if bytes >= PIPELINE_BYTES {
+            break;
+        }
+        let record = tx.get(&name).await;
+        if record.is_some() && names::is_head(&name) {
+            tx.note_use(&name[8..]);
+        }
+        bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
+        heads.push((name, record));
+    }
+    let Wanted { mode, slots, .. } = wanted;
+    let has_group = slots.ranges() == [tx.state().group().slots()];
+    let statistics = if has_group && mode != Mode::Exclusive {
+        tx.own_statistics().await
+    } else {
+        let keys = tx.state().own_keys();
+        Statistics {
+            keys,
+            ..Statistics::default()
+        }
+    };
+    let (size_bytes, is_out_of_room) = (tx.size_bytes(), tx.is_out_of_room());
+    let state = tx.state();
+    let bytes_max = state.bytes_max();
+    let (deleted, deletions) = deletions_of(&state, &reads.keys);
+    Reply::Granted(Box::new(Grant {
+        ticket,
+        revision: state.root.revision,
+        revision_min: state.revision_min(),
+        deleted,
+        time_ms: state.moment.time_ms,
+        flushes: state.root.flushes,
+        flushes_swept: state.root.flushes_swept,
+        expiry_held_until_ms: state.root.expiry_held_until_ms,
+        wall_ms: state.root.feed.wall_ms,
+        is_full: state.moment.is_full,
+        is_behind: state.scope.group().is_some_and(|group| group.is_behind),
+        is_unaligned: state.is_unaligned(),
+        statistics,
+        slots,
+        heads,
+        appendix: Appendix {
+            deletions,
+            size: size_bytes.map(|bytes| GroupSize { bytes, bytes_max }),
+            is_out_of_room,
+            has_feed: state.moment.has_split_recovery && state.root.feed.is_on(),
+            calendar_shift_ms: state.root.calendar_shift_ms,
+        },
+    }))
+}
+
+/// [`Grant::deleted`] and [`Appendix::deletions`].
+fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
+    let classes = keys.iter().map(|key| state.root.class(key));
+    let lasts = classes.map(|class| (class, state.deletions.last(class)));
+    let later = lasts.filter(|(_, last)| *last > state.deletions.any);
+    if state.moment.has_split_recovery {
+        (state.deletions.any, later.collect())
+    } else {
+        let latest = later.map(|(_, last)| last).max();
+        (latest.unwrap_or(state.deletions.any), BTreeMap::new())
+    }
+}
+
+/// Answers the ticket.
+pub(crate) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
+    let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+    state.draft.is_provisional = true;
+    let (now_ms, node, floor) = (state.moment.time_ms, state.moment.asker.node, state.root.revision);
+    let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
+    let group = state.scope.group_mut().expect("the job runs in a group");
+    group.locks.waiters.remove(&txn);
+    if let Some(lock) = group.locks.held.get_mut(&txn) {
+        // The release of the earlier grant may still be on its way.
+        if wanted.round > lock.round && lock.prepared.is_none() {
+            (lock.ticket, lock.round) = (ticket, wanted.round);
+        }
+        return (lock.slots == *slots && lock.mode == mode)
+            .then_some(lock.ticket)
+            .ok_or(Reply::Lost);
+    }
+    let mut own = group.slots();
+    // After a rescue it may have old records of others' slots. They are there only to be copied.
+    if group.copy.as_ref().is_none_or(|copy| slots.ranges() != [copy.slots]) {
+        own.end = own.end.min(mapped_end.unwrap_or(SLOTS));
+    }
+    let obstacle = if own.is_empty() {
+        Some(SLOTS)
+    } else if own.covers(slots.bounds()) {
+        group.locks.request(wanted, node, now_ms)
+    } else {
+        group.locks.release(txn, &mut state.draft.plain_signals);
+        // The asker changes its map, so the handover must be committed.
+        state.draft.is_provisional = active(Mutant::MovedBeforeCommit);
+        return Err(Reply::Moved(own.end));
+    };
+    match obstacle {
+        Some(slot) if state.moment.may_wait => state.draft.waits.push(group.locks.signal_of(slot)),
+        Some(_) => group.locks.release(txn, &mut state.draft.plain_signals),
+        None => {
+            let lock = Lock {
+                ticket,
+                round: wanted.round,
+                mode,
+                slots: slots.clone(),
+                floor,
+                heard_ms: now_ms,
+                prepared: None,
+                arrival: 0,
+                node,
+            };
+            group.locks.grant(txn, lock);
+            return Ok(ticket);
+        }
+    }
+    Err(Reply::Busy)
+}
+
+impl State {
+    /// The lock, if the group has had it without a break. Its coordinator has just been heard.
+    pub(crate) fn lock_of(&mut self, held: Held) -> Option<&mut Lock> {
+        let now_ms = self.moment.time_ms;
+        let lock = self.group().locks.held.get_mut(&held.txn)?;
+        lock.heard_ms = now_ms;
+        (lock.ticket == held.ticket || active(Mutant::TicketUnchecked)).then_some(lock)
+    }
+
+    pub(crate) fn unlock(&mut self, txn: TxnId) {
+        let group = self.scope.group_mut().expect("the job runs in a group");
+        group.locks.release(txn, &mut self.draft.plain_signals);
+    }
+
+    /// Their jobs begin again, since the records that they read are about to be deleted or moved.
+    pub(crate) fn end_passing_locks(&mut self) {
+        let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
+        let passing = held.filter(|(_, lock)| lock.mode == Mode::Passing);
+        for txn in Vec::from_iter(passing.map(|(txn, _)| *txn)) {
+            self.unlock(txn);
+        }
+    }
+
+    pub(crate) fn may_read(&mut self, held: Held) -> bool {
+        self.draft.is_provisional = true;
+        self.lock_of(held).is_some()
+    }
+}
+
+pub(crate) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
+    if !tx.state().may_read(held) {
+        return Reply::Lost;
+    }
+    Reply::Record(tx.get(name).await)
+}
+
+pub(crate) async fn peek(tx: &Tx, name: &Name) -> Reply {
+    tx.state().draft.is_provisional = true;
+    Reply::Record(tx.get(name).await)
+}
+
+pub(crate) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
+    if !tx.state().may_read(held) {
+        return Reply::Lost;
+    }
+    let page = tx.scan(range).await;
+    Reply::Page(page, tx.state().group().slots().end)
+}
+
+pub(crate) async fn has_scripts(tx: &Tx, shas: &[Bytes]) -> Reply {
+    if tx.state().awaits_slots() {
+        return Reply::Busy;
+    }
+    let mut flags = Vec::new();
+    for sha in shas {
+        flags.push(scripts::find(tx, sha).await.is_some());
+    }
+    Reply::HasScripts(flags, tx.slots().end)
+}
+
+pub(crate) async fn keep_script(tx: &Tx, script: &Script) -> Reply {
+    let is_busy = {
+        let state = &mut *tx.state();
+        // A flush may be prepared. The script would follow it in the feed, and so come back with a restore.
+        state.awaits_slots() || state.root.restored.is_loading() || state.group().is_all_locked()
+    };
+    if is_busy {
+        Reply::Busy
+    } else if tx.moment().is_full {
+        Reply::Refused(Refusal::DiskFull)
+    } else if script.store(tx).await {
+        Reply::Done
+    } else {
+        Reply::Lost
+    }
+}
+
+pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {
+    state.draft.is_provisional = true;
+    // No ticket fits, and none is needed.
+    state.lock_of(Held { txn, ticket: 0 });
+    Reply::Done
+}
+
+pub(crate) fn confirm(state: &mut State, held: Held) -> Reply {
+    if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
+        return Reply::Lost;
+    }
+    state.draft.is_provisional |= active(Mutant::ConfirmsAlone);
+    state.unlock(held.txn);
+    Reply::Done
+}
+
+/// Nothing comes between the unlocking and the wait, so no element is missed. When it runs again, the lock is gone.
+pub(crate) fn wait(state: &mut State, held: Held, signals: Vec<Bytes>) -> Reply {
+    state.draft.is_provisional = true;
+    if confirm(state, held) == Reply::Done {
+        state.draft.waits = signals;
+    }
+    Reply::Done
+}
+
+pub(crate) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects: Effects) -> Reply {
+    state.draft.is_provisional = active(Mutant::YesBeforeCommit);
+    if active(Mutant::PrepareWithoutLock) && !state.group().locks.held.contains_key(&held.txn) {
+        let wanted = Wanted {
+            txn: held.txn,
+            mode: Mode::Exclusive,
+            slots: state.group().slots().into(),
+            age_ms: 0,
+            round: 0,
+        };
+        drop(take_lock(state, &wanted, held.ticket));
+        state.draft.is_provisional = false;
+    }
+    let fits = effects.fit(state);
+    let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == Mode::Exclusive) else {
+        return Reply::Lost;
+    };
+    if lock.prepared.is_none() {
+        if !fits {
+            return Reply::Lost;
+        }
+        let (slots, floor) = (lock.slots.clone(), lock.floor);
+        let index = state.group().ledger.take_index();
+        state.group().ledger.note_size(index, &effects);
+        let entry = Entry::Prepared {
+            held,
+            home,
+            slots,
+            floor,
+            effects,
+        };
+        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
+        state.lock_of(held).expect("it is still there").prepared = Some((home, index));
+    }
+    Reply::Done
+}
+
+pub(crate) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
+    let first_slot = match tx.state().lock_of(held) {
+        Some(lock) if lock.mode == Mode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
+        None if active(Mutant::DecideWithoutLock) => 0,
+        _ => return Ok(Reply::Lost),
+    };
+    if !effects.fit(&tx.state()) {
+        return Ok(Reply::Lost);
+    }
+    apply(tx, effects, first_slot).await?;
+    let (state, txn) = (&mut *tx.state(), held.txn);
+    if !others.is_empty() {
+        let (told_ms, ledger) = (state.moment.time_ms, &mut state.group().ledger);
+        let (index, entry) = (
+            ledger.take_index(),
+            Entry::Decided {
+                txn,
+                others: others.clone(),
+            },
+        );
+        ledger.decisions.insert(txn, Decision { index, others, told_ms });
+        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
+    }
+    state.unlock(txn);
+    state.draft.is_provisional = active(Mutant::ToldBeforeCommit);
+    Ok(Reply::Done)
+}
+
+pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
+    let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
+    if let Some((_, index)) = prepared {
+        let name = names::ledger_entry(index);
+        if is_committed {
+            let entry = tx.get(&name).await.and_then(|record| Entry::decode(&record));
+            let Some(Entry::Prepared { slots, effects, .. }) = entry else {
+                return Err(Error::Damaged);
+            };
+            apply(tx, effects, slots.bounds().first).await?;
+        }
+        tx.delete(name);
+        tx.state().group().ledger.free_index(index);
+    }
+    let state = &mut *tx.state();
+    state.unlock(txn);
+    // Nobody waits for an abort.
+    state.draft.is_provisional = !is_committed || active(Mutant::AppliedBeforeCommit);
+    Ok(Reply::Done)
+}
+
+async fn apply(tx: &Tx, mut effects: Effects, first_slot: u16) -> Result<()> {
+    scripts::take_writes(tx, &mut effects.writes).await;
+    effects.apply(tx, first_slot).await
+}
+
+pub(crate) fn outcome(state: &mut State, txn: TxnId) -> Reply {
+    let group = state.group();
+    if group.ledger.decisions.contains_key(&txn) {
+        Reply::Done
+    } else if group.locks.held.contains_key(&txn) && !active(Mutant::RunningIsAborted) {
+        Reply::Busy
+    } else {
+        state.draft.is_provisional = active(Mutant::AbortUnconfirmed);
+        Reply::Lost
+    }
+}
+
+pub(crate) fn forget(state: &mut State, txn: TxnId) -> Reply {
+    state.draft.is_provisional = true;
+    let ledger = &mut state.group().ledger;
+    if let Some(Decision { index, .. }) = ledger.decisions.remove(&txn) {
+        ledger.free_index(index);
+        state.draft.write(names::ledger_entry(index), None);
+    }
+    Reply::Done
+}

@@ -1,0 +1,146 @@
+//! What a transaction does in one group, and how a group takes over records that were made elsewhere. It gets heads and
+//! elements, and works out the rest by itself: the count of keys, the index of expiries, deletions and the feed.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::feed::Position;
+use crate::model::answers::Answer;
+use crate::model::error::Result;
+use crate::model::feed::entries::Write;
+use crate::model::head::{Expiry, Head};
+use crate::model::limits::{ITEM_BYTES, JobLimits};
+use crate::model::names::{self, Name};
+use crate::mutants::{Mutant, active};
+use crate::participant::checkpoints;
+use crate::protocol::requests::{NUMBER_MAX, are_shipped};
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// The signal by which the last transaction of [reconciling](crate::coordinator::reconciling) is known. Nobody waits for it.
+pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Effects {
+    /// The transaction's last one.
+    pub revision: u64,
+    /// A group that has had fewer flushes deletes its keys first.
+    pub flushes: u64,
+    /// All groups have had a say in `flushes`.
+    pub is_of_bucket: bool,
+    /// A new value for the root, in the group's time.
+    pub expiry_held_until_ms: Option<u64>,
+    /// See [`Call::Mark`](crate::model::feed::calls::Call::Mark).
+    pub feed_kept_ms: u64,
+    /// Its date in the feed.
+    pub wall_ms: u64,
+    pub signals: Vec<Bytes>,
+    /// Expiries are in the group's time.
+    pub writes: Vec<Write>,
+}
+
+impl Effects {
+    pub(crate) fn is_sound(&self) -> bool {
+        let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
+        self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
+    }
+
+    /// What the writes count towards a job's limit.
+    pub(crate) fn bytes(&self) -> usize {
+        let weight = |(name, record): &Write| ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
+        self.writes.iter().map(weight).sum()
+    }
+
+    /// True if one entry of the log could not hold the writes twice, as it must while the feed is on.
+    pub(crate) fn is_large(&self) -> bool {
+        self.bytes() > JobLimits::LARGE.writes_bytes / 2
+    }
+
+    /// False if they are too large for the group, whose feed was turned on after it had granted the lock.
+    pub(crate) fn fit(&self, state: &State) -> bool {
+        !(state.root.feed.is_on() && self.is_large())
+    }
+
+    /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
+    pub(crate) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
+        checkpoints::on_transaction(tx, self.revision);
+        let may_align = !tx.moment().has_split_recovery || self.signals.contains(&RECONCILED);
+        {
+            let state = &mut *tx.state();
+            // Other jobs may have had the same revision meanwhile, but none with this slot.
+            let (revision, part) = (self.revision, Position::OF_TRANSACTION | (u32::from(first_slot) << 16));
+            state.draft.fed.fixed = Some((Position { revision, part }, self.wall_ms));
+            if (state.root.feed.is_on() || self.feed_kept_ms > 0) && !active(Mutant::DateNotRaised) {
+                state.root.feed.wall_ms = state.root.feed.wall_ms.max(self.wall_ms);
+            }
+            if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
+                state.root.revision = state.root.revision.max(self.revision);
+            }
+            if self.flushes > state.root.flushes && !(self.writes.is_empty() && active(Mutant::FlushSkipsGroup)) {
+                state.flush_to(self.flushes, self.revision);
+            }
+            if let Some(until_ms) = self.expiry_held_until_ms {
+                state.root.expiry_held_until_ms = until_ms;
+            }
+            self.signals.into_iter().for_each(|signal| state.draft.signal(signal));
+        }
+        for (name, record) in self.writes {
+            if name.starts_with(names::TOPIC_CHANGES) {
+                tx.change_topic(&name, record).await;
+                continue;
+            }
+            let old = tx.get(&name).await;
+            tx.state().adopt(name, old, record, self.revision);
+        }
+        tx.keep_feed(self.feed_kept_ms, self.revision).await?;
+        let state = &mut *tx.state();
+        // A transaction that was prepared before the rescue has a lower revision, and knows nothing of it.
+        let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
+        if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
+            state.group().stored.aligned_min = state.moment.revision_min;
+            state.save_group();
+            state.draft.wakes_all = true;
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// Replaces `old` with a record from elsewhere.
+    pub(crate) fn adopt(&mut self, name: Name, old: Option<Bytes>, mut record: Option<Bytes>, revision: u64) {
+        if names::is_head(&name) {
+            let key = &name[8..];
+            self.root.keys = (self.root.keys + u64::from(record.is_some())).saturating_sub(old.is_some().into());
+            if record.is_none() {
+                self.deletions.note(self.root.class(key), revision);
+            }
+            let expiry_ms = |record: &Option<Bytes>| Some(Head::decode(record.as_ref()?)?.expiry?.at_ms);
+            self.replace_expiry(key, expiry_ms(&old), expiry_ms(&record));
+        } else if name.starts_with(names::NOTES) {
+            self.on_slotted_note(&name);
+        } else if name.starts_with(names::ANSWERS) {
+            // The sweep goes by this group's time.
+            let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.moment.time_ms);
+            let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
+            record = answer.map(|answer| {
+                let time_ms = time_ms.unwrap_or(answer.time_ms);
+                Answer { time_ms, ..answer }.encode()
+            });
+        } else if name.starts_with(&names::lasting(names::TIMED_KEYS, b"")) {
+            self.start_steady_calendar();
+            let lowest = &mut self.group().lowest_timed_key;
+            *lowest = Some(lowest.as_ref().map_or(&name, |lowest| lowest.min(&name)).clone());
+        }
+        self.draft.write(name, record);
+    }
+}
+
+/// The record with another time in its expiry, if it is a head that has one.
+pub(crate) fn retimed(name: &[u8], record: Bytes, change: impl FnOnce(&Expiry) -> u64) -> Bytes {
+    let Some(mut head) = names::is_head(name).then(|| Head::decode(&record)).flatten() else {
+        return record;
+    };
+    let Some(expiry) = &mut head.expiry else { return record };
+    expiry.at_ms = change(expiry);
+    head.encode(head.revision, head.renewal)
+}

@@ -1,0 +1,77 @@
+//! The records that all groups have, such as libraries and schemas. Every change of them locks all slots, so each group
+//! has seen a prefix of one sequence of changes. The record [`names::STAMP`] says how long that prefix is.
+
+use bytes::Bytes;
+
+use crate::model::names::{self, Home, Name};
+use crate::model::page::{Page, Range};
+use crate::protocol::requests::{Held, Reply, is_shipped};
+use crate::scripts;
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// A page ends with the record that takes it beyond so many bytes, or beyond fewer that were asked for.
+pub(crate) const PAGE_BYTES_MAX: usize = 128 << 10;
+const SCAN_RECORDS_MAX: u32 = 100;
+/// Each table has a shared record among its items. A page looks at so many spaces at most.
+const SPACES_MAX: usize = 256;
+
+/// True for a record that must be the same in all groups.
+pub(crate) fn is_shared(name: &[u8]) -> bool {
+    let is_timed_key = name.starts_with(&names::lasting(names::TIMED_KEYS, b""));
+    is_shipped(name) && names::home_of(name) == Home::Everywhere && !scripts::is_cached(name) && !is_timed_key
+}
+
+impl State {
+    /// The job changes a shared record.
+    pub(crate) fn stamp(&mut self) {
+        if self.moment.has_split_recovery {
+            let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());
+            self.draft.write(names::STAMP, Some(stamp));
+        }
+    }
+}
+
+/// The group's stamp, or 0 without one, and a page of its shared records.
+pub(crate) async fn page(tx: &Tx, held: Held, from: &[u8], bytes_max: usize) -> Reply {
+    if !tx.state().may_read(held) {
+        return Reply::Lost;
+    }
+    let stamp = tx.get(&names::STAMP).await;
+    let stamp = stamp.and_then(|record| record.first_chunk().copied());
+    let (start, end) = (names::start_of(b"\0\0L"), names::start_of(&[0xff]));
+    let (mut records, mut bytes, mut next) = (Vec::new(), 0, Some(names::start_of(from).max(start)));
+    for _ in 0..SPACES_MAX {
+        let Some(from) = next.take_if(|_| bytes < bytes_max) else {
+            break;
+        };
+        let first = tx.scan(Range::forwards(from, end.clone(), 1)).await;
+        let Some(name) = first.records.first().map(|(name, _)| name.clone()).or(first.next) else {
+            break;
+        };
+        let space_end = end_of_space(&name);
+        next = Some(space_end.clone());
+        if !is_shared(&name) {
+            continue;
+        }
+        let page = tx.scan(Range::forwards(name, space_end, SCAN_RECORDS_MAX)).await;
+        next = page.next.or(next);
+        for (name, record) in page.records {
+            if bytes >= bytes_max {
+                next = Some(name);
+                break;
+            }
+            bytes += name.len() + record.len();
+            records.push((name, record));
+        }
+    }
+    // The stamp must be on the last page.
+    let next = next.filter(|next| *next <= names::STAMP);
+    Reply::Shared(stamp.map_or(0, u64::from_be_bytes), Page { records, next })
+}
+
+/// All names of a space are shared, or none is. Each kind of lasting record counts as a space.
+fn end_of_space(name: &[u8]) -> Name {
+    let length = if name.starts_with(b"\0\0L") { 8 } else { 3 };
+    names::end_of(&name[..length.min(name.len())])
+}

@@ -1,0 +1,533 @@
+//! The groups' part in a split. The parent gives its upper slots' records in pieces while it serves them, and notes
+//! which it has written since. The last pieces are read under a lock. Then one entry narrows the parent, and another
+//! lets the child serve.
+//!
+//! The copy lives in the leader's memory, so a new leader begins another *attempt*. Attempts are revisions of the
+//! parent. The child keeps only the records of the highest, and only the highest can be handed over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::database::Database;
+use crate::feed::{PAGE_BYTES, Topic};
+use crate::model::copy_progress::{Progress, scale};
+use crate::model::error::Result;
+use crate::model::feed::calls::Refusal;
+use crate::model::feed::entries::Write;
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Home, Name};
+use crate::model::root::{Feed, Restored, Root};
+use crate::model::slots::SlotRange;
+use crate::model::step::Moment;
+use crate::mutants::{Mutant, active};
+use crate::participant::retained_copies::Kept;
+use crate::protocol::fork::Fork;
+use crate::protocol::requests::{Held, NUMBER_MAX, Reply, is_shipped};
+use crate::scripts;
+use crate::state::group::locks::Mode;
+use crate::state::group::{UNALIGNED, slotted_from};
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// An attempt ends if writers are so many records ahead of it.
+const WRITTEN_MAX: usize = 1 << 20;
+/// The most records of one page of a piece. Clients wait while it is read, and while the child's members store it.
+const PAGE_RECORDS: u32 = 500;
+/// Longer records than this make a page shorter; see [`Moment::background_records_max`].
+const RECORD_BYTES: usize = 1 << 10;
+/// The most records of a piece that are read for the first time, and the most that were written after their copy.
+const NEW_MAX: usize = 8_000;
+const REWRITTEN_MAX: usize = 16_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Piece {
+    /// Of the parent's root.
+    pub flushes: u64,
+    /// The first so many writes are of names that no earlier piece had.
+    pub new: u32,
+    pub writes: Vec<Write>,
+    /// How many records have been written since they were copied; `None` while some have not been copied at all.
+    pub backlog: Option<u64>,
+}
+
+/// What a new group takes over beside the records.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Inheritance {
+    pub slots: SlotRange,
+    pub attempt: u64,
+    time_ms: u64,
+    pub feed_floor: Option<u64>,
+    root: Bytes,
+}
+
+/// The parent as of the entry that narrowed it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Handover {
+    pub inheritance: Inheritance,
+    pub fork: Fork,
+}
+
+pub(crate) struct Copy {
+    attempt: u64,
+    pub slots: SlotRange,
+    flushes: u64,
+    /// The records from this name on are yet to be read.
+    next: Option<Name>,
+    written: BTreeSet<Name>,
+    /// The writes to its slots since the last piece, also those ahead of `next`.
+    recent_writes: usize,
+    /// The size of the records below `next`.
+    bytes: u64,
+    progress: Progress,
+    /// The last piece and its number, for a call that is repeated.
+    last: (u64, Piece),
+}
+
+impl Inheritance {
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
+        self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
+    }
+
+    pub(crate) fn root(&self) -> Root {
+        Root::decode(&self.root).expect("it was checked")
+    }
+}
+
+impl Copy {
+    /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
+    /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
+    /// of a fixed size.
+    fn take_records_wanted(&mut self, moment: &Moment) -> usize {
+        let last = &self.last.1.writes;
+        let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
+        let bearable = moment.background_records_max.map_or(usize::MAX, |records| {
+            records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
+        });
+        let page = bearable.clamp(1, PAGE_RECORDS as usize);
+        let pages = 1 + 2 * std::mem::take(&mut self.recent_writes) / page;
+        NEW_MAX.min(pages * page)
+    }
+
+    /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
+    fn is_complete(&self) -> bool {
+        let is_spared = |name: &Name| self.last.1.backlog == Some(0) && scripts::is_cached(name);
+        self.next.is_none() && self.written.iter().all(is_spared)
+    }
+}
+
+impl Database {
+    /// About how many records the parent of a split has yet to give.
+    pub fn split_records_left(&self) -> u64 {
+        let state = self.tx.state();
+        let Some(copy) = state.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return 0;
+        };
+        let unread = (copy.next.as_ref()).map_or(0, |_| copy.progress.records_left().max(1));
+        unread.saturating_add(copy.written.len() as u64)
+    }
+}
+
+pub(crate) fn length_of((name, record): &Write) -> usize {
+    name.len() + record.as_ref().map_or(0, Bytes::len)
+}
+
+pub(crate) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
+    let is_foreign = matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
+    is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
+}
+
+impl State {
+    /// Notes the writes of a job that is over, if their slots are being copied.
+    #[inline]
+    pub(crate) fn note_for_copy(&mut self, writes: &[Write]) {
+        let Some(group) = self.scope.group_mut() else { return };
+        let Some(copy) = &mut group.copy else { return };
+        for (name, _) in writes.iter().filter(|_| !active(Mutant::SplitMissesWrites)) {
+            if !is_copied(name, copy.slots, self.root.generation()) {
+                continue;
+            }
+            copy.recent_writes += 1;
+            if copy.next.as_ref().is_none_or(|next| name < next) {
+                // The name may share the memory of a whole job.
+                copy.written.insert(Bytes::copy_from_slice(name));
+            }
+        }
+        let is_flushed = copy.flushes != self.root.flushes && !active(Mutant::CopyOutlastsFlush);
+        if is_flushed || copy.written.len() > WRITTEN_MAX {
+            group.copy = None;
+        }
+    }
+
+    /// Counts the writes of a job that is over, as far as the copy has passed their names.
+    #[inline]
+    pub(crate) fn update_size_of_copy(&mut self) {
+        let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return;
+        };
+        let is_passed = |name: &Name| copy.next.as_ref().is_none_or(|next| name < next);
+        let growth = self.growth(|name| is_passed(name) && is_copied(name, copy.slots, self.root.generation()));
+        if let Some(copy) = &mut self.group().copy {
+            copy.bytes = copy.bytes.saturating_add_signed(growth);
+        }
+    }
+
+    fn copy_of(&mut self, attempt: u64) -> Option<&mut Copy> {
+        self.group().copy.as_mut().filter(|copy| copy.attempt == attempt)
+    }
+
+    pub(crate) fn bequeath(&self, slots: SlotRange, attempt: u64, feed_floor: Option<u64>) -> Inheritance {
+        Inheritance {
+            slots,
+            attempt,
+            time_ms: self.moment.time_ms,
+            feed_floor,
+            root: self.root.encode(),
+        }
+    }
+
+    /// In a new group: true if it may have lost pieces that it has acknowledged.
+    pub(crate) fn was_rescued_since_clearing(&mut self) -> bool {
+        let cleared_min = self.group().stored.recovery.cleared_min;
+        self.moment.has_split_recovery && cleared_min != self.moment.revision_min
+    }
+
+    /// In a new group: true if it has every piece of this attempt that it has acknowledged.
+    pub(crate) fn has_all_of(&mut self, attempt: u64) -> bool {
+        self.group().stored.attempt == attempt && !self.was_rescued_since_clearing()
+    }
+}
+
+pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
+    let (range, after) = names::data_from(from, tx.moment().background_page(PAGE_RECORDS_MAX));
+    let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
+    let state = &mut *tx.state();
+    state.draft.is_provisional = true;
+    let (slots, generation) = (state.group().slots(), state.root.generation());
+    for (name, record) in page
+        .records
+        .iter()
+        .filter(|(name, _)| is_copied(name, slots, generation))
+    {
+        if let Home::Slot(slot) = names::home_of(name) {
+            *sizes.entry(slot).or_default() += (name.len() + record.len()) as u64;
+        }
+    }
+    Reply::Sizes(sizes.into_iter().collect(), page.next.or(after))
+}
+
+pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
+    let own = state.group().slots();
+    // The splits that a rescue has lost go before new ones.
+    if state.has_lost_split() && (own.is_empty() || first < state.mapped_slots().end) {
+        return Reply::Busy;
+    } else if first <= own.first || own.end <= first {
+        let handover = state.group().stored.handover.clone();
+        return handover
+            .filter(|last| last.inheritance.slots.first == first)
+            .map_or(Reply::Lost, |handover| handed(state, handover));
+    }
+    // A pool has written its schemas without stamps while it was whole.
+    if state.moment.may_split && own == SlotRange::ALL && !state.is_unaligned() {
+        state.stamp();
+    }
+    state.root.revision += 1;
+    let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
+    let share = |all| scale(all, slots.len().into(), own.len().into());
+    let bytes = (state.root.bytes.zip(state.foreign_bytes())).map(|(all, foreign)| share(all.saturating_sub(foreign)));
+    let progress = Progress::of_slots(state.root.generation(), share(state.own_keys()), bytes);
+    state.group().copy = Some(Copy {
+        attempt,
+        slots,
+        flushes: state.root.flushes,
+        next: Some(Name::new()),
+        written: BTreeSet::new(),
+        recent_writes: 0,
+        bytes: 0,
+        progress,
+        last: Default::default(),
+    });
+    Reply::Begun { attempt, slots }
+}
+
+/// Some pages of the records that are yet to be read, and then some that were written since.
+pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
+    tx.state().draft.is_provisional = true;
+    let moment = tx.moment();
+    let (slots, flushes, mut next, written, wanted) = match tx.state().copy_of(attempt) {
+        Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
+        Some(copy) if number == copy.last.0 + 1 => {
+            let written = Vec::from_iter(copy.written.iter().take(REWRITTEN_MAX).cloned());
+            let wanted = copy.take_records_wanted(&moment);
+            (copy.slots, copy.flushes, copy.next.clone(), written, wanted)
+        }
+        _ => return Reply::Lost,
+    };
+    let (generation, mut writes, mut bytes) = (tx.state().root.generation(), Vec::new(), 0);
+    for read in (0..wanted).step_by(PAGE_RECORDS as usize) {
+        let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
+            break;
+        };
+        let (mut range, after) = slotted_from(skip_to(from, slots));
+        range.records_max = PAGE_RECORDS.min((wanted - read) as u32);
+        let page = tx.scan(range).await;
+        next = page.next.or(after);
+        let copied = page
+            .records
+            .into_iter()
+            .filter(|(name, _)| is_copied(name, slots, generation));
+        let copied = copied.map(|(name, record)| (name, Some(record)));
+        writes.extend(copied.inspect(|write| bytes += length_of(write)));
+    }
+    // The new records must not crowd these out, or the writers would get ever further ahead.
+    let (new, bytes_max) = (writes.len(), bytes.max(PAGE_BYTES) + PAGE_BYTES);
+    for name in written {
+        if bytes >= bytes_max {
+            break;
+        }
+        let write = (name.clone(), tx.get(&name).await);
+        bytes += length_of(&write);
+        writes.push(write);
+    }
+    let mut state = tx.state();
+    let copy = state.copy_of(attempt).expect("no other job has run");
+    writes[new..].iter().for_each(|(name, _)| _ = copy.written.remove(name));
+    for (name, record) in &writes[..new] {
+        record.iter().for_each(|record| copy.progress.pass(name, record));
+    }
+    let counted = writes[..new]
+        .iter()
+        .filter(|(name, _)| names::has_weight(name, generation));
+    copy.bytes += counted.map(length_of).sum::<usize>() as u64;
+    let piece = Piece {
+        flushes,
+        new: new as u32,
+        writes,
+        backlog: next.is_none().then_some(copy.written.len() as u64),
+    };
+    (copy.next, copy.last) = (next, (number, piece.clone()));
+    Reply::Piece(piece)
+}
+
+/// All but expiries lie in the order of their slots, so those that stay need not be read.
+pub(crate) fn skip_to(from: Name, slots: SlotRange) -> Name {
+    match (&from[..], names::home_of(&from)) {
+        ([0, 0, ..] | [_, _, b'X', ..], _) => from,
+        (_, Home::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
+        _ => from,
+    }
+}
+
+pub(crate) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
+    let feed_floor = tx.feed_floor().await?;
+    let state = &mut *tx.state();
+    let is_complete = |copy: &&mut Copy| copy.last.0 == pieces && copy.is_complete();
+    let Some((slots, bytes)) = state
+        .copy_of(attempt)
+        .filter(is_complete)
+        .map(|copy| (copy.slots, copy.bytes))
+    else {
+        return Ok(Reply::Lost);
+    };
+    let lock = state.lock_of(held);
+    let is_locked = lock.is_some_and(|lock| lock.mode == Mode::Exclusive && lock.slots.ranges() == [slots]);
+    if !is_locked && !active(Mutant::SplitIgnoresLocks) {
+        return Ok(Reply::Lost);
+    }
+    state.root.revision += 1;
+    let fork = state.fork_at(slots.first);
+    state.note_fork(fork.parent, fork);
+    let inheritance = state.bequeath(slots, attempt, feed_floor);
+    let handover = Handover { inheritance, fork };
+    let (flushes, group) = (state.root.flushes, state.group());
+    (group.stored.slots.end, group.copy) = (slots.first, None);
+    group.stored.handover = Some(handover.clone());
+    group.stored.recovery.kept.push(Kept {
+        slots,
+        fork,
+        flushes,
+        keys,
+        bytes,
+    });
+    if !state.moment.has_split_recovery {
+        state.release_copy(slots.first);
+    }
+    state.end_passing_locks();
+    state.unlock(held.txn);
+    state.save_group();
+    state.draft.wakes_all = !active(Mutant::WaiterStays);
+    state.draft.is_provisional |= active(Mutant::HandedBeforeCommit);
+    Ok(handed(state, handover))
+}
+
+/// A child lacks the flushes and the shared records that its parent has lost. Nobody can lock all slots until the child
+/// has its own, so the parent is not reconciled meanwhile.
+fn handed(state: &State, handover: Handover) -> Reply {
+    if state.awaits_reconciling() {
+        Reply::HandedUnaligned(handover)
+    } else {
+        Reply::Handed(handover)
+    }
+}
+
+pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
+    if !tx.state().awaits_slots() {
+        return Reply::Moved(0);
+    }
+    // After a rescue any attempt may begin, since another group may give the slots, but none may go on.
+    let was_rescued = tx.state().was_rescued_since_clearing();
+    let is_outdated = if was_rescued {
+        !from.is_empty()
+    } else {
+        attempt < tx.state().group().stored.attempt
+    };
+    if is_outdated {
+        return Reply::Lost;
+    }
+    let (range, after) = slotted_from(from);
+    let page = tx.scan(range).await;
+    let state = &mut *tx.state();
+    for (name, _) in page.records.into_iter().filter(|_| !active(Mutant::OldCopyKept)) {
+        if names::home_of(&name) != Home::Group {
+            // After a rescue the child may serve whatever this page leaves, so the count must be right for that.
+            state.root.keys = state.root.keys.saturating_sub(names::is_head(&name).into());
+            state.draft.write(name, None);
+        }
+    }
+    state.root.bytes = None;
+    state.group().stored.attempt = attempt;
+    if was_rescued {
+        state.group().stored.recovery.cleared_min = state.moment.revision_min;
+    }
+    state.save_group();
+    match page.next.or(after) {
+        Some(next) => Reply::More(next),
+        None => {
+            (state.root.keys, state.root.bytes) = (0, Some(0));
+            Reply::Done
+        }
+    }
+}
+
+pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
+    let is_current = tx.state().has_all_of(attempt) || active(Mutant::LatePieceTaken);
+    if !is_current || !tx.state().awaits_slots() {
+        return Reply::Lost;
+    } else if tx.moment().is_full {
+        return Reply::Refused(Refusal::DiskFull);
+    }
+    tx.state().root.flushes = piece.flushes;
+    for (place, (name, record)) in (0..).zip(piece.writes) {
+        let old = if place < piece.new { None } else { tx.get(&name).await };
+        tx.state().adopt(name, old, record, 0);
+        tx.work(1).await;
+    }
+    Reply::Keys(tx.state().root.keys)
+}
+
+pub(crate) async fn activate(tx: &Tx, handover: Handover, is_aligned: bool) -> Result<Reply> {
+    if !tx.state().awaits_slots() {
+        return Ok(Reply::Done);
+    }
+    let Handover { inheritance, fork } = handover;
+    // Without the feature, the parent has no better records than those that a rescue has left.
+    if tx.moment().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
+        return Ok(Reply::Lost);
+    }
+    inherit(tx, &inheritance, Some(fork)).await?;
+    if !is_aligned {
+        let state = &mut *tx.state();
+        state.group().stored.aligned_min = UNALIGNED;
+        state.save_group();
+    }
+    Ok(Reply::Done)
+}
+
+/// The new group serves from now on. No `await` may follow it.
+pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<Fork>) -> Result<()> {
+    let parent = inheritance.root();
+    if let Some(floor) = inheritance.feed_floor {
+        tx.open_topic(Topic::BUCKET, floor).await?;
+    }
+    let state = &mut *tx.state();
+    let time_shift_ms = inheritance.time_ms.wrapping_sub(state.moment.time_ms);
+    state.root = Root {
+        revision: if active(Mutant::ChildCountsAnew) {
+            0
+        } else {
+            parent.revision
+        },
+        flushes: parent.flushes,
+        flushes_swept: parent.flushes,
+        expiry_held_until_ms: parent.expiry_held_until_ms,
+        calendar_shift_ms: parent.calendar_shift_ms,
+        feed: Feed {
+            topics: state.root.feed.topics,
+            ..parent.feed
+        },
+        restored: Restored {
+            time_shift_ms: if active(Mutant::ChildKeepsOwnTime) {
+                0
+            } else {
+                time_shift_ms
+            },
+            ..parent.restored
+        },
+        ..state.root
+    };
+    state.deletions.any = parent.revision;
+    state.group().stored.slots = inheritance.slots;
+    if let Some(fork) = fork {
+        state.note_fork(inheritance.slots.first, fork);
+    }
+    state.save_group();
+    state.draft.wakes_all = true;
+    Ok(())
+}
+
+pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
+    if state.has_lost_split() {
+        let (mapped, group) = (state.mapped_slots(), state.group());
+        if group.slots().is_empty() {
+            group.stored.slots = mapped;
+        }
+        // It may have got records of slots that were to go further.
+        group.narrow(mapped.end);
+        state.save_group();
+        state.draft.wakes_all = true;
+    }
+    Reply::Done
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzzing::{group, reply_to};
+    use crate::protocol::requests::Request;
+
+    /// A rescue can end the child's log after any page.
+    #[test]
+    fn a_child_that_is_half_cleared_counts_the_keys_that_are_left() {
+        let mut child = group(SlotRange::default());
+        let mut ask = |request: Request| reply_to(&request.job(), &mut child).expect("it is answered");
+        let take = |attempt, writes| {
+            let piece = Piece {
+                writes,
+                ..Piece::default()
+            };
+            Request::Take { attempt, piece }
+        };
+        let head = (Name::copy_from_slice(&names::head(1, 0, b"a")), Some("head".into()));
+        assert_eq!(ask(take(0, vec![head])), Reply::Keys(1));
+
+        let (attempt, mut from) = (1, Name::new());
+        // The heads are on the last page.
+        while let Reply::More(next) = ask(Request::Clear { attempt, from }) {
+            assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(1));
+            from = next;
+        }
+        assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(0));
+    }
+}

@@ -1,0 +1,4 @@
+//! Protocol.
+
+pub(crate) mod fork;
+pub(crate) mod requests;

@@ -1,0 +1,307 @@
+//! What routines ask of groups, and what those reply. It is encoded with postcard, which names no fields: a later
+//! release may only add variants at the end, behind a feature bit.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::coordinator::routing::map::GroupNumber;
+use crate::feed::Record;
+use crate::model::feed::calls::{Checkpoint, Refusal};
+use crate::model::feed::entries::Write;
+use crate::model::job::{Job, JobWriter};
+use crate::model::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX};
+use crate::model::names::{self, Home, Name};
+use crate::model::page::{Page, Range};
+use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
+use crate::participant::checkpoints::{Alignment, Standing};
+use crate::participant::effects::Effects;
+use crate::participant::language::GROUP_LANGUAGE;
+use crate::participant::retained_copies::Offer;
+use crate::participant::shared_records::PAGE_BYTES_MAX;
+use crate::participant::split::{Handover, Piece};
+use crate::participant::turns::Place;
+use crate::scripts::Script;
+use crate::state::group::claims::Rank;
+use crate::state::group::locks::{TxnId, Wanted};
+use crate::state::held_locks::{Appendix, Grant};
+
+/// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
+pub(crate) const NUMBER_MAX: u64 = 1 << 61;
+/// So many scripts are sought with one request.
+pub(crate) const SHAS_MAX: usize = 1_024;
+
+/// One grant of a lock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Held {
+    pub txn: TxnId,
+    pub ticket: u64,
+}
+
+/// What a job will read. It comes with the locks, which saves a round trip for each.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Reads {
+    pub keys: Vec<Bytes>,
+    pub names: Vec<Name>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[rustfmt::skip]
+pub(crate) enum Request {
+    /// `Granted`, `Busy` or `Moved`.
+    Lock(Wanted, Reads),
+    /// The `Record` of a name that all groups have, for the directory.
+    Peek(Name),
+    /// `Record` or `Lost`.
+    Get(Held, Name),
+    /// `Page` or `Lost`.
+    Scan(Held, Range),
+    /// The coordinator lives.
+    Renew(TxnId),
+    /// Unlocks a reader. `Done` if it has had its lock all along.
+    Confirm(Held),
+    /// Unlocks, and waits for one of these signals.
+    Await(Held, Vec<Bytes>),
+    /// `Done` once the group can apply the effects whatever happens. `home` decides whether it does.
+    Prepare { held: Held, home: GroupNumber, effects: Effects },
+    /// Commits the transaction, of which the `others` are prepared; or `Lost`, and then it never commits.
+    Decide { held: Held, others: Vec<GroupNumber>, effects: Effects },
+    /// Applies what is prepared, or drops it, and unlocks.
+    End { txn: TxnId, is_committed: bool },
+    /// Asks the home: `Done` if it is committed, `Busy` if it may still be, else `Lost`.
+    Outcome(TxnId),
+    /// All groups have applied it.
+    Forget(TxnId),
+
+    /// `Sizes` of a page of the group's records.
+    Measure(Name),
+    /// Begins to copy the slots from this one on: `Begun` or `Handed`; `Lost` if it does not have them; or `Busy`.
+    Begin(u16),
+    /// The `Piece` of this number, or `Lost`.
+    Piece { attempt: u64, number: u64 },
+    /// Gives the copied slots up, after so many pieces with so many keys: `Handed` or `Lost`.
+    Hand { held: Held, attempt: u64, pieces: u64, keys: u64 },
+    /// For the new group: deletes a page of what earlier attempts have left. `More` or `Done`.
+    Clear { attempt: u64, from: Name },
+    /// For the new group: `Keys` or `Lost`.
+    Take { attempt: u64, piece: Piece },
+    /// For the new group: it serves from now on, or `Lost` if a rescue may have lost some of its records.
+    Activate(Handover),
+    /// `Done` if the group has slots, else `Busy`.
+    Serves,
+    /// After a rescue: it takes the slots of the cluster's map, with the records that it has.
+    TakeMappedSlots,
+
+    /// `Tail`: the feed after this revision, once the group's own is `revision_min` at least.
+    Tail { after: u64, revision_min: u64 },
+    /// A `Page` of the records in the group's slots from `first` on, or `Moved`.
+    Records { first: u16, from: Name },
+    /// See [`Call::Load`](crate::model::feed::calls::Call::Load).
+    Load { stage: u64, writes: Vec<Write> },
+    /// Goes through a page of the restored records. `More` or `Done`.
+    Finish { stage: u64, flushes: u64, revision: u64 },
+
+    // Only with `Moment::has_split_recovery`.
+    /// `Standing`, or `Busy`.
+    Align(Alignment),
+    /// For the group of slot 0: the `Checkpoint` of this revision.
+    Rewind(u64),
+    /// For the group of slot 0: `Done` if the caller is to make the next checkpoint, else `Busy`.
+    Turn,
+
+    /// `Done` if the group serves these slots, and all its replicas have them; else `Busy`.
+    Replicated(SlotRange),
+    /// For a parent: deletes the copy that it keeps of the slots from this one on.
+    Release(u16),
+    /// After a rescue: the `Offer` for a group that should have these slots, or `Busy`.
+    Offer(SlotRange),
+    /// `Reread`: a page of what was offered.
+    Reread { slots: SlotRange, from: Name },
+    /// For the group that has got the offer: it has the slots from now on, or `Lost` if it lacks the records.
+    Resume { offer: Box<Offer>, is_copied: bool },
+
+    /// `HasScripts`, or `Busy`.
+    HasScripts(Vec<Bytes>),
+    /// The `Script` with this SHA-1.
+    GetScript(Bytes),
+    /// `Done`; `Lost` if it has been flushed on its way; or `Busy`.
+    KeepScript(Script),
+
+    /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
+    AwaitTurn(Held, Place),
+
+    /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
+    IsAligned,
+    /// `Shared`: about so many bytes of the records that all groups have, from this name on. Or `Lost`.
+    Shared { held: Held, from: Name, bytes: usize },
+    /// Like `Activate`, but the group serves only once it has been reconciled.
+    ActivateUnaligned(Handover),
+
+    /// Like `Lock`, for a job that blocks. It claims the keys of its place. While an earlier client claims a key with
+    /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, only at the end of its wait.
+    LockInTurn { wanted: Wanted, reads: Reads, place: Place, queues: bool },
+    /// The client blocks no longer, so its claims end.
+    Leave(Rank),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[rustfmt::skip]
+pub(crate) enum Reply {
+    Done,
+    Busy,
+    /// The group no longer has that lock, or has begun another attempt.
+    Lost,
+    /// It has no slot from this one on.
+    Moved(u16),
+    Refused(Refusal),
+    Granted(Box<Grant>),
+    Record(Option<Bytes>),
+    /// With the end of the group's slots.
+    Page(Page, u16),
+    /// Bytes by slot, and where to go on.
+    Sizes(Vec<(u16, u64)>, Option<Name>),
+    Begun { attempt: u64, slots: SlotRange },
+    Piece(Piece),
+    Handed(Handover),
+    More(Name),
+    Keys(u64),
+    /// The records are all that the group will ever have up to `closed`.
+    Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
+    Standing(Standing),
+    Checkpoint(Checkpoint),
+    Offer(Box<Offer>),
+    /// With where to go on.
+    Reread(Piece, Option<Name>),
+    /// One for each SHA-1, and the end of the group's slots.
+    HasScripts(Vec<bool>, u16),
+    Script(Option<Script>),
+    /// With the group's [stamp](names::STAMP).
+    Shared(u64, Page),
+    /// In place of `Handed`, from a group that has yet to be reconciled.
+    HandedUnaligned(Handover),
+    OutOfTurn,
+}
+
+impl Reply {
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        match self {
+            Self::Granted(grant) if grant.appendix != Appendix::default() => encode(&(self, &grant.appendix)),
+            _ => encode(self),
+        }
+    }
+
+    /// `None` if it is malformed.
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        match postcard::take_from_bytes(bytes).ok()? {
+            (reply, []) => Some(reply),
+            (Self::Granted(mut grant), rest) => {
+                grant.appendix = decode(rest)?;
+                Some(Self::Granted(grant))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Reads {
+    fn is_sound(&self) -> bool {
+        self.names.iter().all(|name| names::is_name(name))
+    }
+
+    /// The share of a group. The home gives the records that all groups have.
+    pub(crate) fn within(&self, slots: &Slots, is_home: bool) -> Self {
+        let has_key = |key: &&Bytes| slots.around(slot_of(key)).is_some();
+        let has_name = |name: &&Name| match names::home_of(name) {
+            Home::Slot(slot) => slots.around(slot).is_some(),
+            Home::Everywhere | Home::Group => is_home,
+        };
+        Self {
+            keys: self.keys.iter().filter(has_key).cloned().collect(),
+            names: self.names.iter().filter(has_name).cloned().collect(),
+        }
+    }
+}
+
+impl Request {
+    pub(crate) fn job(&self) -> Job {
+        let mut writer = JobWriter::new(GROUP_LANGUAGE);
+        if self.runs_once() {
+            writer.set_may_write();
+        }
+        *writer.out() = postcard::to_extend(self, std::mem::take(writer.out())).expect("it has no map");
+        writer.finish()
+    }
+
+    /// `None` if it is malformed.
+    pub(crate) fn of(job: &Job) -> Option<Self> {
+        let request: Self = decode(job.body().left())?;
+        (request.is_sound() && request.runs_once() == job.may_write()).then_some(request)
+    }
+
+    /// True if its answer is stored, and it waits while the log is backed up. All others can be repeated.
+    fn runs_once(&self) -> bool {
+        use Request::{Begin, Clear, Decide, Hand, KeepScript, Load, Prepare, Take};
+        let is_of_split = matches!(self, Begin(_) | Hand { .. } | Clear { .. } | Take { .. });
+        is_of_split || matches!(self, Prepare { .. } | Decide { .. } | Load { .. } | KeepScript(_))
+    }
+
+    fn is_sound(&self) -> bool {
+        match self {
+            Self::Lock(wanted, reads) => wanted.slots.is_sound() && reads.is_sound(),
+            Self::LockInTurn {
+                wanted, reads, place, ..
+            } => wanted.slots.is_sound() && reads.is_sound() && place.is_sound(),
+            Self::Get(_, name) | Self::Peek(name) => names::is_name(name),
+            Self::Scan(_, range) => {
+                is_bound(&range.start)
+                    && is_bound(&range.end)
+                    && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
+            }
+            Self::Await(_, signals) => !signals.is_empty(),
+            Self::AwaitTurn(_, place) => !place.signals.is_empty() && place.is_sound(),
+            Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
+            Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
+            Self::Shared { from, bytes, .. } => is_bound(from) && (1..=PAGE_BYTES_MAX).contains(bytes),
+            Self::Begin(first) | Self::Release(first) => *first < SLOTS,
+            Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
+            Self::Reread { slots, from } => slots.is_sound() && is_bound(from),
+            Self::Resume { offer, .. } => offer.inheritance.is_sound(),
+            Self::Hand { keys, .. } => *keys < NUMBER_MAX,
+            Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
+            Self::Activate(handover) | Self::ActivateUnaligned(handover) => handover.inheritance.is_sound(),
+            Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
+            Self::Align(alignment) => alignment.is_sound(),
+            Self::Rewind(revision) => *revision < NUMBER_MAX,
+            Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
+            Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
+            Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
+            Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
+            Self::KeepScript(script) => script.is_sound(),
+            Self::GetScript(_) | Self::Leave(_) => true,
+            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn | Self::IsAligned => true,
+        }
+    }
+}
+
+/// True for a record that travels between groups. Each makes its own index of expiries.
+pub(crate) fn is_shipped(name: &[u8]) -> bool {
+    names::is_name(name) && name[0] != 0xff && names::home_of(name) != Home::Group && !names::is_expiry(name)
+}
+
+pub(crate) fn are_shipped(writes: &[Write]) -> bool {
+    let has_short_key = |name: &Name| !names::is_head(name) || name.len() <= 8 + KEY_BYTES_MAX;
+    writes.iter().all(|(name, _)| is_shipped(name) && has_short_key(name))
+}
+
+fn is_bound(name: &[u8]) -> bool {
+    name.len() <= 4_097
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(value).expect("it has no map").into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
+    rest.is_empty().then_some(value)
+}

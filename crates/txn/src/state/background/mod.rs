@@ -1,0 +1,3 @@
+//! State background.
+
+pub(crate) mod backlog;

@@ -1,0 +1,115 @@
+//! Puts a job's writes into the bucket's topic: an entry whenever the job settles, since that is never taken back.
+
+use bytes::Bytes;
+
+use crate::feed::{Position, Topic, header};
+use crate::model::codec::put_number;
+use crate::model::feed::entries::{CONTINUES, FLUSHES, Write, put_write};
+use crate::model::names;
+use crate::mutants::{Mutant, active};
+use crate::scripts;
+use crate::state::leader::{Savepoint, State};
+
+/// A record ends after so many bytes, so that a reader's page is never much longer than a value.
+const RECORD_BYTES: usize = 256 << 10;
+
+/// The records of the running job.
+#[derive(Default)]
+pub(crate) struct Fed {
+    /// The job's writes count twice.
+    pub is_on: bool,
+    /// Of the entries so far.
+    pub bytes: usize,
+    /// The last revision before the next entry. A reader may have been told that it has all up to here.
+    pub revision: u64,
+    /// The job applies a transaction of several groups, whose records begin here and have this date.
+    pub fixed: Option<(Position, u64)>,
+    full: Vec<(Position, Vec<u8>)>,
+    open: Vec<u8>,
+}
+
+impl Fed {
+    fn end_record(&mut self) {
+        let revision = self.revision;
+        let position = match self.full.last() {
+            Some((last, _)) if last.revision == revision => last.next(),
+            _ => self
+                .fixed
+                .map_or(Position { revision, part: 0 }, |(position, _)| position),
+        };
+        self.open.push(0);
+        self.full.push((position, std::mem::take(&mut self.open)));
+    }
+}
+
+impl State {
+    /// Makes an entry of what was written since the savepoint.
+    pub(crate) fn feed_since(&mut self, savepoint: &Savepoint) {
+        // The groups' caches of scripts differ, and a backup has the first one's.
+        let has_scripts = self.scope.group().is_none_or(|group| group.slots().first == 0);
+        // A group works its index of expiries out by itself, so a coordinator can't count it towards its limit.
+        let is_split = self.root.is_split;
+        let is_fed = |name: &[u8]| {
+            names::is_data(name) && !(is_split && names::is_expiry(name)) && (has_scripts || !scripts::is_cached(name))
+        };
+        let (root, fed) = (&mut self.root, &mut self.draft.fed);
+        let writes = self.draft.writes.since(&savepoint.mark);
+        let mut writes = writes.filter(|(name, _)| is_fed(name)).peekable();
+        let flags = if root.flushes == savepoint.root.flushes {
+            0
+        } else {
+            FLUSHES
+        };
+        if (writes.peek().is_none() && flags == 0) || (active(Mutant::FeedLacksExpiry) && !self.draft.may_write) {
+            return;
+        }
+        // The records of several groups are merged by their names, so each has one revision.
+        if fed.open.len() >= RECORD_BYTES || (root.is_split && !fed.open.is_empty()) {
+            fed.end_record();
+        }
+        if fed.fixed.is_none() {
+            root.revision = root.revision.max(fed.revision + 1);
+        }
+        fed.revision = fed.fixed.map_or(root.revision, |(position, _)| position.revision);
+        let wall_ms = match fed.fixed {
+            Some((_, wall_ms)) => wall_ms,
+            None if root.is_split || self.moment.may_split => root.feed.date(&self.moment),
+            None => self.moment.wall_ms,
+        };
+        loop {
+            if fed.open.is_empty() {
+                fed.open = header(self.moment.time_ms, wall_ms);
+            }
+            let before = fed.open.len();
+            put_number(&mut fed.open, fed.revision);
+            put_number(&mut fed.open, root.generation().into());
+            for (name, value) in writes.by_ref() {
+                put_write(&mut fed.open, name, value.map(|value| &value[..]));
+                if fed.open.len() >= RECORD_BYTES {
+                    break;
+                }
+            }
+            let continues = writes.peek().is_some();
+            fed.open.extend([0, flags | if continues { CONTINUES } else { 0 }]);
+            fed.bytes += fed.open.len() - before;
+            if !continues {
+                return;
+            }
+            fed.end_record();
+        }
+    }
+
+    /// Adds the records of a job that is over to its writes. True if there are some.
+    pub(crate) fn write_feed(&self, mut fed: Fed, writes: &mut Vec<Write>) -> bool {
+        if fed.open.is_empty() || !self.root.feed.is_on() {
+            return false;
+        }
+        fed.end_record();
+        let last = fed.full.last_mut().expect("it has just ended");
+        self.root.encode_into(&mut last.1);
+        let stored =
+            |(position, record): (Position, Vec<u8>)| (Topic::BUCKET.name_at(position), Some(Bytes::from(record)));
+        writes.extend(fed.full.into_iter().map(stored));
+        true
+    }
+}

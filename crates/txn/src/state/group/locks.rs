@@ -1,0 +1,322 @@
+//! The locks of one group, in its leader's memory. A request gets all its slots or none. The oldest transaction
+//! goes first, also if it has had to begin again, so none starves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::coordinator::routing::map::GroupNumber;
+use crate::database::Database;
+use crate::model::slots::{SLOTS, SlotRange, Slots};
+use crate::participant::turns::Waiter;
+use crate::state::group::claims::{Claim, Claims};
+
+/// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
+pub(crate) const LAPSE_MS: u64 = 2_000;
+/// A request waits for so long at first. Then its coordinator releases all that it has, so that one dead group stops no
+/// other.
+pub(crate) const PATIENCE_MS: u64 = 250;
+/// It waits twice as long each time: over slow links, others hold their locks for longer.
+pub(crate) const PATIENCE_MS_MAX: u64 = LAPSE_MS / 2;
+/// In `Locks::holders`.
+const WRITER: u16 = u16::MAX;
+/// More requests are refused. Each is compared with all that wait.
+const LOCKS_MAX: usize = 4_096;
+
+/// One attempt of a transaction. It is drawn at random.
+pub(crate) type TxnId = u64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Mode {
+    Exclusive,
+    Shared,
+    /// It waits for the writers that came before it, and holds up nobody.
+    Passing,
+}
+
+/// A request for a lock.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Wanted {
+    pub txn: TxnId,
+    pub mode: Mode,
+    pub slots: Slots,
+    /// Since its client began, or else since its coordinator first asked for locks.
+    pub age_ms: u64,
+    /// Rises each time that the attempt asks. It may have given an earlier grant back.
+    pub round: u32,
+}
+
+pub(crate) struct Lock {
+    /// Drawn at random: a leader that mends damage loses its memory, but not its term.
+    pub ticket: u64,
+    /// Of the request that got the ticket.
+    pub round: u32,
+    pub mode: Mode,
+    pub slots: Slots,
+    /// The group's revision at the grant. The transaction's will be higher.
+    pub floor: u64,
+    /// When its coordinator was last heard, or was last asked after.
+    pub heard_ms: u64,
+    /// The group that decides, and the entry of the ledger.
+    pub prepared: Option<(GroupNumber, u32)>,
+    pub arrival: u64,
+    /// Its coordinator's. It does not matter once the lock is prepared.
+    pub node: u32,
+}
+
+struct Waiting {
+    txn: TxnId,
+    mode: Mode,
+    slots: Slots,
+    began_ms: i128,
+    arrival: u64,
+    until_ms: u64,
+    node: u32,
+}
+
+#[derive(Default)]
+pub(crate) struct Locks {
+    pub held: BTreeMap<TxnId, Lock>,
+    waiting: Vec<Waiting>,
+    /// The transactions that wait for elements, and are to get their locks back then.
+    pub waiters: BTreeMap<TxnId, Waiter>,
+    pub claims: Claims,
+    /// The nodes whose connections have broken since the last sweep.
+    pub lost_nodes: BTreeSet<u32>,
+    arrivals: u64,
+    /// By slot: how many share it, or `WRITER`. Empty until the first lock.
+    holders: Vec<u16>,
+    /// The slots for whose signals some job waits.
+    awaited: BTreeSet<u16>,
+    /// The leader is about to hand over, so it grants no [wide](is_wide) lock.
+    is_draining: bool,
+}
+
+/// Locks end with their leader's term. A transaction with a wide one has to queue for many slots again then, mostly in
+/// all groups, and would never get through while one leader after another hands over.
+fn is_wide(mode: Mode, slots: &Slots) -> bool {
+    mode != Mode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
+}
+
+impl Database {
+    /// True if a change of the leader would abort a transaction that has locked a range of slots.
+    pub fn holds_wide_lock(&self) -> bool {
+        (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
+    }
+
+    /// The connection to a node has broken, so it has probably died. The next sweep ends what its coordinators hold and
+    /// have not prepared; one that lives begins again. False in a whole bucket.
+    pub fn on_node_lost(&self, node: u32) -> bool {
+        let state = &mut *self.tx.state();
+        let Some(group) = state.scope.group_mut() else {
+            return false;
+        };
+        group.locks.lost_nodes.insert(node);
+        true
+    }
+
+    /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
+    pub fn drain_wide_locks(&self, is_draining: bool) {
+        if let Some(group) = self.tx.state().scope.group_mut() {
+            group.locks.is_draining = is_draining;
+        }
+    }
+}
+
+impl Locks {
+    pub(crate) fn len(&self) -> usize {
+        self.held.len() + self.waiting.len()
+    }
+
+    /// A prepared lock does not count: the next leader takes it over.
+    fn holds_wide(&self) -> bool {
+        (self.held.values()).any(|lock| lock.prepared.is_none() && is_wide(lock.mode, &lock.slots))
+    }
+
+    /// True if a lock keeps others from using the slot so.
+    #[inline]
+    pub(crate) fn bars(&self, slot: u16, mode: Mode) -> bool {
+        let holders = self.holders.get(usize::from(slot)).copied().unwrap_or(0);
+        holders == WRITER || (holders > 0 && mode == Mode::Exclusive)
+    }
+
+    /// The first slot from `first` on that can't be read, or `end`.
+    pub(crate) fn first_barred(&self, first: u16, end: u16) -> u16 {
+        let mut slots = if self.held.is_empty() { 0..0 } else { first..end };
+        slots.find(|slot| self.bars(*slot, Mode::Shared)).unwrap_or(end)
+    }
+
+    /// A slot that the request must wait for. It keeps its place until it is granted or withdrawn.
+    pub(crate) fn request(&mut self, wanted: &Wanted, node: u32, now_ms: u64) -> Option<u16> {
+        let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+        let place = self.waiting.iter().position(|waiting| waiting.txn == txn);
+        let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
+        let began_ms = place.map_or(began_ms, |place| self.waiting[place].began_ms);
+        let arrival = place.map_or(self.arrivals + 1, |place| self.waiting[place].arrival);
+        let obstacle = if self.is_draining && is_wide(mode, slots) {
+            Some(slots.bounds().first)
+        } else if mode == Mode::Passing {
+            let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+            let mut earlier = writers.filter(|lock| lock.arrival < arrival);
+            earlier.find_map(|lock| lock.slots.first_shared(slots))
+        } else {
+            let is_ahead =
+                |other: &&Waiting| (other.began_ms, other.arrival) < (began_ms, arrival) && other.mode != Mode::Passing;
+            let ahead = self.waiting.iter().filter(is_ahead);
+            let mut against = ahead.filter(|other| mode == Mode::Exclusive || other.mode == Mode::Exclusive);
+            let barred = slots.iter().find(|slot| self.bars(*slot, mode));
+            barred.or_else(|| against.find_map(|other| slots.first_shared(&other.slots)))
+        };
+        if place.is_none() && self.len() >= LOCKS_MAX {
+            return Some(slots.bounds().first);
+        } else if place.is_none() && obstacle.is_some() {
+            self.arrivals = arrival;
+            self.waiting.push(Waiting {
+                txn,
+                mode,
+                slots: slots.clone(),
+                began_ms,
+                arrival,
+                until_ms: now_ms + PATIENCE_MS_MAX + PATIENCE_MS,
+                node,
+            });
+        }
+        obstacle
+    }
+
+    pub(crate) fn grant(&mut self, txn: TxnId, mut lock: Lock) {
+        self.waiting.retain(|waiting| waiting.txn != txn);
+        self.arrivals += 1;
+        lock.arrival = self.arrivals;
+        self.holders.resize(SLOTS.into(), 0);
+        self.count(&lock, |holders| {
+            if lock.mode == Mode::Exclusive {
+                WRITER
+            } else {
+                holders + 1
+            }
+        });
+        self.held.insert(txn, lock);
+    }
+
+    /// Ends a transaction's lock or request, and adds the signals of those who may go on.
+    pub(crate) fn release(&mut self, txn: TxnId, signals: &mut Vec<Bytes>) {
+        self.waiters.remove(&txn);
+        if let Some(lock) = self.held.remove(&txn) {
+            self.count(&lock, |holders| {
+                if holders == WRITER {
+                    0
+                } else {
+                    holders.saturating_sub(1)
+                }
+            });
+            self.wake(&lock.slots, signals);
+        } else if let Some(place) = self.waiting.iter().position(|waiting| waiting.txn == txn) {
+            let slots = self.waiting.remove(place).slots;
+            self.wake(&slots, signals);
+        }
+    }
+
+    /// Ends some claims, and adds the signals of those who may go on.
+    pub(crate) fn end_claims(&mut self, is_over: impl Fn(&Claim) -> bool, signals: &mut Vec<Bytes>) {
+        let slots = self.claims.remove(is_over);
+        if !slots.is_empty() {
+            self.wake(&slots.into_iter().collect(), signals);
+        }
+    }
+
+    /// The requests whose callers have long given up, or are lost.
+    pub(crate) fn abandoned(&self, now_ms: u64) -> impl Iterator<Item = TxnId> {
+        let is_over = move |waiting: &&Waiting| waiting.until_ms < now_ms || self.lost_nodes.contains(&waiting.node);
+        self.waiting.iter().filter(is_over).map(|waiting| waiting.txn)
+    }
+
+    /// The signal that a slot may be free. No [`Kind`](crate::Kind) has its first byte.
+    pub(crate) fn signal_of(&mut self, slot: u16) -> Bytes {
+        self.awaited.insert(slot);
+        signal(slot)
+    }
+
+    /// No transaction that holds a lock will have a revision up to this one.
+    pub(crate) fn floor(&self) -> u64 {
+        let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        writers.map(|lock| lock.floor).min().unwrap_or(u64::MAX)
+    }
+
+    /// True if a writer has held all of `slots` since before this revision.
+    pub(crate) fn has_writer_below(&self, slots: SlotRange, revision: u64) -> bool {
+        let mut writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        writers.any(|lock| lock.floor < revision && lock.slots.ranges() == [slots])
+    }
+
+    fn count(&mut self, lock: &Lock, change: impl Fn(u16) -> u16) {
+        for range in lock.slots.ranges().iter().filter(|_| lock.mode != Mode::Passing) {
+            let holders = &mut self.holders[range.indexes()];
+            holders.iter_mut().for_each(|holders| *holders = change(*holders));
+        }
+    }
+
+    fn wake(&mut self, slots: &Slots, signals: &mut Vec<Bytes>) {
+        let freed = self.awaited.extract_if(.., |slot| slots.around(*slot).is_some());
+        signals.extend(freed.map(signal));
+    }
+}
+
+fn signal(slot: u16) -> Bytes {
+    Bytes::copy_from_slice(&[0xfd, (slot >> 8) as u8, slot as u8])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wanted(txn: TxnId, age_ms: u64) -> Wanted {
+        Wanted {
+            txn,
+            mode: Mode::Exclusive,
+            slots: [7].into_iter().collect(),
+            age_ms,
+            round: 0,
+        }
+    }
+
+    #[test]
+    fn a_leader_that_drains_grants_single_slots_but_no_range() {
+        let mut locks = Locks {
+            is_draining: true,
+            ..Locks::default()
+        };
+        let wide = Wanted {
+            slots: (3..6).collect(),
+            ..wanted(2, 0)
+        };
+        assert_eq!(locks.request(&wide, 1, 0), Some(3));
+        assert_eq!(locks.request(&wanted(1, 0), 1, 0), None);
+        locks.is_draining = false;
+        assert_eq!(locks.request(&wide, 1, 0), None);
+    }
+
+    #[test]
+    fn a_transaction_that_begins_again_goes_before_younger_ones() {
+        let mut locks = Locks::default();
+        let lock = Lock {
+            ticket: 0,
+            round: 0,
+            mode: Mode::Exclusive,
+            slots: wanted(1, 0).slots,
+            floor: 0,
+            heard_ms: 0,
+            prepared: None,
+            arrival: 0,
+            node: 1,
+        };
+        locks.grant(1, lock);
+        let (young, old) = (wanted(2, 0), wanted(3, 600));
+        assert_eq!(locks.request(&young, 1, 1_000), Some(7));
+        assert_eq!(locks.request(&old, 1, 1_100), Some(7));
+        locks.release(1, &mut Vec::new());
+        assert_eq!(locks.request(&young, 1, 1_200), Some(7));
+        assert_eq!(locks.request(&old, 1, 1_200), None);
+    }
+}

@@ -1,0 +1,276 @@
+//! What a transaction knows once it has its locks. Each group has a time of its own: the job runs in the latest of
+//! them, and expiries are translated on their way in and out.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::coordinator::routing::map::GroupNumber;
+use crate::model::feed::entries::Write;
+use crate::model::names::{self, Home, Name};
+use crate::model::root::Root;
+use crate::model::slots::{SLOTS, Slots, slot_of};
+use crate::mutants::{Mutant, active};
+use crate::participant::effects::{Effects, retimed};
+use crate::protocol::requests::{Held, NUMBER_MAX, is_shipped};
+use crate::state::access::Need;
+use crate::state::group::locks::{Mode, TxnId};
+use crate::tx::statistics::Statistics;
+
+/// A lock, and its group as of then.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    pub ticket: u64,
+    pub slots: Slots,
+    pub revision: u64,
+    pub revision_min: u64,
+    /// None of the job's keys here was deleted after this revision, unless [`Appendix::deletions`] says so.
+    pub deleted: u64,
+    pub time_ms: u64,
+    pub flushes: u64,
+    pub flushes_swept: u64,
+    pub expiry_held_until_ms: u64,
+    /// The latest date in its feed.
+    pub wall_ms: u64,
+    pub is_full: bool,
+    pub is_behind: bool,
+    /// The group takes no transaction but the one that aligns it after a rescue.
+    pub is_unaligned: bool,
+    /// Of the whole group. Only readers of all its slots learn which keys expire.
+    pub statistics: Statistics,
+    /// Of the keys that the job names, and the other records that it will read.
+    pub heads: Vec<Write>,
+    #[serde(skip)]
+    pub appendix: Appendix,
+}
+
+/// The fields of a grant that release 0.3.0 lacks. They follow the reply, unless all are empty. Until all members can
+/// read them, they are.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Appendix {
+    /// For the [classes](Root::class) of the job's keys: the revision of the last deletion.
+    pub deletions: BTreeMap<u16, u64>,
+    /// In a bucket with a size: the group's, once it is counted.
+    pub size: Option<GroupSize>,
+    /// The group is above its share of that size, and can evict nothing.
+    pub is_out_of_room: bool,
+    /// The group logs each write twice.
+    pub has_feed: bool,
+    /// See [`Root::calendar_shift_ms`].
+    pub calendar_shift_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GroupSize {
+    pub bytes: u64,
+    /// The group's share of the bucket's size.
+    pub bytes_max: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Granted {
+    pub txn: TxnId,
+    pub mode: Mode,
+    pub is_bucket: bool,
+    /// In the order of their slots. The first is the home.
+    pub grants: Vec<(GroupNumber, Grant)>,
+    /// How long the locking took.
+    pub slack_ms: u64,
+    /// Its date in the feed: no earlier than that of any change in its groups.
+    pub wall_ms: u64,
+}
+
+impl Grant {
+    pub(crate) fn is_sound(&self) -> bool {
+        let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
+        numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
+    }
+
+    /// The job's keys of this class were not deleted after this revision.
+    pub(crate) fn last_deletion(&self, class: u16) -> u64 {
+        let of_class = self.appendix.deletions.get(&class);
+        of_class.map_or(self.deleted, |last| self.deleted.max(*last))
+    }
+}
+
+impl Granted {
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.mode == Mode::Exclusive
+    }
+
+    pub(crate) fn grant_of(&self, slot: u16) -> Option<&Grant> {
+        Some(&self.grants[self.place_of(slot)?].1)
+    }
+
+    pub(crate) fn meets(&self, need: Need) -> bool {
+        match need {
+            Need::Slot(slot) => self.grant_of(slot).is_some(),
+            Need::Range(range) => (range.first..range.end).all(|slot| self.grant_of(slot).is_some()),
+            Need::Survey => self.is_bucket,
+            Need::Bucket => self.is_bucket && self.mode != Mode::Passing,
+            Need::Alignment => self.is_bucket && self.is_exclusive(),
+        }
+    }
+
+    fn place_of(&self, slot: u16) -> Option<usize> {
+        let place = self
+            .grants
+            .partition_point(|(_, grant)| grant.slots.bounds().end <= slot);
+        self.grants.get(place)?.1.slots.around(slot).map(|_| place)
+    }
+
+    /// Which of the grants is asked for a record.
+    pub(crate) fn source_of(&self, name: &[u8]) -> usize {
+        match names::home_of(name) {
+            Home::Slot(slot) => self.place_of(slot).expect("the job has been checked"),
+            Home::Everywhere | Home::Group => 0,
+        }
+    }
+
+    pub(crate) fn held(&self, place: usize) -> (GroupNumber, Held) {
+        let (txn, (group, Grant { ticket, .. })) = (self.txn, &self.grants[place]);
+        (*group, Held { txn, ticket: *ticket })
+    }
+
+    fn each<T>(&self, get: impl Fn(&Grant) -> T) -> impl Iterator<Item = T> {
+        self.grants.iter().map(move |(_, grant)| get(grant))
+    }
+
+    pub(crate) fn time_ms(&self) -> u64 {
+        self.each(|grant| grant.time_ms).max().unwrap_or(0)
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.each(|grant| grant.is_full).any(|is_full| is_full)
+    }
+
+    pub(crate) fn is_unaligned(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.is_unaligned)
+    }
+
+    pub(crate) fn is_out_of_room(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.appendix.is_out_of_room)
+    }
+
+    pub(crate) fn has_feed(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.appendix.has_feed)
+    }
+
+    /// The size of the bucket, if all its groups have told theirs.
+    pub(crate) fn size_bytes(&self) -> Option<u64> {
+        let mut sizes = self.each(|grant| grant.appendix.size.map(|size| size.bytes));
+        (sizes.try_fold(0_u64, |sum, bytes| sum.checked_add(bytes?))).filter(|_| self.is_bucket)
+    }
+
+    /// The share of the bucket's size that the group with this slot has, if it has told it.
+    pub(crate) fn share_at(&self, slot: u16) -> Option<u64> {
+        Some(self.grant_of(slot)?.appendix.size?.bytes_max)
+    }
+
+    /// How far a group's time is behind the job's.
+    fn lag_ms(&self, place: usize) -> u64 {
+        let lag_ms = self.time_ms() - self.grants[place].1.time_ms;
+        if active(Mutant::TimeUntranslated) { 0 } else { lag_ms }
+    }
+
+    /// A record of a group, as the job is to see it.
+    pub(crate) fn translated(&self, place: usize, name: &[u8], record: Bytes) -> Bytes {
+        retimed(name, record, |expiry| expiry.at_ms.saturating_add(self.lag_ms(place)))
+    }
+
+    /// Takes the heads out of the grants.
+    pub(crate) fn take_heads(&mut self) -> BTreeMap<Name, Option<Bytes>> {
+        let mut heads = BTreeMap::new();
+        for place in 0..self.grants.len() {
+            for (name, record) in std::mem::take(&mut self.grants[place].1.heads) {
+                let record = record.map(|record| self.translated(place, &name, record));
+                heads.insert(name, record);
+            }
+        }
+        heads
+    }
+
+    /// True if some groups have had a flush that others lack. A rescue has lost it, or the locks are passing ones and
+    /// it is under way.
+    pub(crate) fn differ_in_flushes(&self) -> bool {
+        self.each(|grant| grant.flushes).min() != self.each(|grant| grant.flushes).max()
+    }
+
+    /// The root of the locked groups together, after the last flush that any of them has had.
+    pub(crate) fn root(&self, salt: u64) -> Root {
+        let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
+        let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };
+        let held_until_ms = |(place, (_, grant)): (usize, &(_, Grant))| match grant.expiry_held_until_ms {
+            0 => 0,
+            until_ms => until_ms.saturating_add(self.lag_ms(place)),
+        };
+        Root {
+            salt,
+            is_split: true,
+            revision: self.each(|grant| grant.revision).take(counted).max().unwrap_or(0),
+            keys: (self.each(|grant| grant.statistics.keys * u64::from(grant.flushes == flushes))).sum(),
+            flushes,
+            flushes_swept: self.each(|grant| grant.flushes_swept).min().unwrap_or(0),
+            expiry_held_until_ms: self.grants.iter().enumerate().map(held_until_ms).max().unwrap_or(0),
+            ..Root::default()
+        }
+    }
+
+    /// Slots that it lacks are taken to have as many keys as the others.
+    pub(crate) fn statistics(&self, keys: u64) -> Statistics {
+        let (mut expiring, mut sum_ms) = (0_u128, 0_u128);
+        for of_group in self.each(|grant| grant.statistics) {
+            let count = u128::from(of_group.expiring_keys.min(of_group.keys));
+            (expiring, sum_ms) = (expiring + count, sum_ms + count * u128::from(of_group.mean_ttl_ms));
+        }
+        let seen: u128 = self.each(|grant| u128::from(grant.slots.bounds().len())).sum();
+        let scaled = |count: u128| (count * u128::from(SLOTS) / seen.max(1)) as u64;
+        Statistics {
+            keys: scaled(keys.into()),
+            expiring_keys: scaled(expiring.min(keys.into())),
+            mean_ttl_ms: (sum_ms / expiring.max(1)) as u64,
+        }
+    }
+
+    /// Shares out what a job has done that has left this root, one for each grant.
+    pub(crate) fn effects(&self, root: &Root, writes: Vec<Write>, signals: Vec<Bytes>) -> Vec<Effects> {
+        let before = self.root(root.salt);
+        let is_hold_changed = root.expiry_held_until_ms != before.expiry_held_until_ms;
+        // Only writes of keys take a revision by themselves, and the feed needs one for every change.
+        let is_change = !writes.is_empty() && !active(Mutant::NoRevisionWithoutKeys);
+        let revision = root.revision.max(before.revision + u64::from(is_change));
+        let of_group = |place: usize| Effects {
+            revision,
+            flushes: root.flushes,
+            is_of_bucket: self.is_bucket,
+            wall_ms: self.wall_ms,
+            expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(place))),
+            ..Effects::default()
+        };
+        let mut all = Vec::from_iter((0..self.grants.len()).map(of_group));
+        let is_current = |name: &Name| [0, root.generation()].contains(&names::generation_of(name));
+        for (name, record) in writes
+            .into_iter()
+            .filter(|(name, _)| is_shipped(name) && is_current(name))
+        {
+            if names::home_of(&name) == Home::Everywhere {
+                (all.iter_mut()).for_each(|effects| effects.writes.push((name.clone(), record.clone())));
+                continue;
+            }
+            let place = self.source_of(&name);
+            let back = |record| retimed(&name, record, |expiry| expiry.at_ms.saturating_sub(self.lag_ms(place)));
+            let record = record.map(back);
+            all[place].writes.push((name, record));
+        }
+        for (place, signal) in self.by_grant(signals) {
+            all[place].signals.push(signal);
+        }
+        all
+    }
+
+    /// Each signal of a key, with the grant that has the key.
+    pub(crate) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = (usize, Bytes)> {
+        (signals.into_iter()).filter_map(|signal| Some((self.place_of(slot_of(signal.get(1..)?))?, signal)))
+    }
+}

@@ -1,0 +1,4 @@
+//! State job.
+
+pub(crate) mod last_page;
+pub(crate) mod writes;

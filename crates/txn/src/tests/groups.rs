@@ -1,0 +1,66 @@
+//! For unit tests: calls to groups in memory.
+
+use std::rc::Rc;
+
+use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::coordinator::task::{Link, Report, Routine};
+use crate::database::memory::Memory;
+use crate::fuzzing::{group, reply_to};
+use crate::model::slots::{SLOTS, SlotRange};
+use crate::model::step::Ending;
+use crate::protocol::requests::{Held, Reads, Reply, Request};
+use crate::state::group::locks::{Mode, Wanted};
+
+pub(crate) fn ask(group: &mut Memory, request: Request) -> Reply {
+    reply_to(&request.job(), group).expect("it is answered")
+}
+
+/// Locks free slots for a writer.
+pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> Held {
+    let wanted = Wanted {
+        txn: 1,
+        mode: Mode::Exclusive,
+        slots: slots.into(),
+        age_ms: 0,
+        round: 0,
+    };
+    let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
+        panic!("nobody else has a lock");
+    };
+    let (txn, ticket) = (1, grant.ticket);
+    Held { txn, ticket }
+}
+
+/// `count` is a power of two.
+pub(crate) fn equal_groups(count: u16) -> Vec<Memory> {
+    let width = SLOTS / count;
+    let slots = |place| SlotRange {
+        first: place * width,
+        end: (place + 1) * width,
+    };
+    (0..count).map(slots).map(group).collect()
+}
+
+/// Runs a routine to its end, over groups that are numbered by their places. Answers the group of each of its calls.
+pub(crate) fn drive<F: Future<Output = ()> + 'static>(
+    groups: &mut [Memory],
+    run: impl FnOnce(Link) -> F,
+) -> Vec<GroupNumber> {
+    let firsts = groups
+        .iter()
+        .map(|group| group.moment.split.expect("it is split").slots.first);
+    let map = Rc::new(Map::new(firsts.zip(0..), false));
+    let (mut routine, mut called) = (Routine::new(map.clone(), groups[0].moment, run), Vec::new());
+    for now_ms in 0..100 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let Report::Call(call) = report else { continue };
+            called.push(call.group);
+            let ending = groups[call.group as usize].call(&call.job).ending;
+            if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
+                routine.on_answer(number, Some(&replies));
+            }
+        }
+    }
+    assert!(routine.is_over(), "it does not end");
+    called
+}

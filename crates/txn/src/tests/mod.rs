@@ -1,0 +1,4 @@
+//! Tests.
+
+pub(crate) mod groups;
+mod planted;

@@ -1,0 +1,121 @@
+//! The keys that have changed of late, for nodes whose clients cache values. The leader lists them in memory, and only
+//! while somebody asks. A reader gets every change after its cursor, or is told that any key may have changed.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::model::limits::ITEM_BYTES;
+use crate::model::names::{self, Name};
+use crate::model::slots::slot_of;
+use crate::mutants::{Mutant, active};
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// Wakes the readers. No [`Kind`](crate::Kind) has this number.
+pub(crate) const SIGNAL: Bytes = Bytes::from_static(&[0xff]);
+/// About 60,000 short keys.
+const BYTES_MAX: usize = 4 << 20;
+const PAGE_BYTES_MAX: usize = 512 << 10;
+/// The list ends if nobody has asked for so long, in milliseconds.
+const KEPT_MS: u64 = 30_000;
+
+/// A place in one leader's list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ChangeCursor {
+    /// Drawn when the list began, and never 0.
+    pub list: u64,
+    pub number: u64,
+}
+
+pub(crate) struct Changed {
+    first: ChangeCursor,
+    keys: VecDeque<Bytes>,
+    bytes: usize,
+    asked_at_ms: u64,
+}
+
+impl Changed {
+    fn end(&self) -> ChangeCursor {
+        ChangeCursor {
+            number: self.first.number + self.keys.len() as u64,
+            ..self.first
+        }
+    }
+}
+
+impl Tx {
+    /// The next keys that earlier jobs have changed, and the cursor after them; `None` for any key. If there are none,
+    /// the job may wait for some.
+    pub fn changed_after(&self, cursor: ChangeCursor) -> (Option<Vec<Bytes>>, ChangeCursor) {
+        let (list, moment) = ((self.random() >> 1) | 1, self.moment());
+        let state = &mut *self.state();
+        // A follower runs no writes.
+        state.changed.take_if(|_| moment.keeps_expired);
+        let changed = state.changed.get_or_insert_with(|| Changed {
+            first: ChangeCursor { list, number: 0 },
+            keys: VecDeque::new(),
+            bytes: 0,
+            asked_at_ms: 0,
+        });
+        changed.asked_at_ms = moment.time_ms;
+        let is_own = cursor.list == changed.first.list;
+        if !is_own || !(changed.first.number..=changed.end().number).contains(&cursor.number) {
+            return (active(Mutant::LostCursorUnnoticed).then(Vec::new), changed.end());
+        }
+        let mut bytes = 0;
+        let fits = |key: &&Bytes| {
+            bytes += ITEM_BYTES + key.len();
+            bytes <= PAGE_BYTES_MAX
+        };
+        let rest = changed.keys.range((cursor.number - changed.first.number) as usize..);
+        let keys = Vec::from_iter(rest.take_while(fits).cloned());
+        if keys.is_empty() {
+            state.draft.waits.push(SIGNAL);
+        }
+        let number = cursor.number + keys.len() as u64;
+        (
+            Some(keys),
+            ChangeCursor {
+                number,
+                ..changed.first
+            },
+        )
+    }
+}
+
+impl State {
+    /// Lists the keys among the writes of a job that is over. True if readers have something new.
+    pub(crate) fn list_changes(&mut self, writes: &[(Name, Option<Bytes>)]) -> bool {
+        self.changed
+            .take_if(|changed| self.moment.time_ms > changed.asked_at_ms + KEPT_MS);
+        let Some(changed) = &mut self.changed else { return false };
+        let before = changed.end();
+        if self
+            .stored_root
+            .is_some_and(|stored| stored.flushes != self.root.flushes && !active(Mutant::FlushUntracked))
+        {
+            // No cursor is in the list any more.
+            (changed.first.number, changed.bytes) = (before.number + 1, 0);
+            changed.keys.clear();
+        }
+        let (start, end) = names::heads_from(self.root.generation(), 0);
+        let heads = writes.iter().filter(|(name, _)| (&start..&end).contains(&name));
+        // The sweep deletes the keys that a split has moved away.
+        let is_own = |key: &Bytes| (self.scope.group()).is_none_or(|group| group.slots().contains(slot_of(key)));
+        for key in heads
+            .filter_map(|(name, _)| Some(names::split_head(name)?.1))
+            .filter(is_own)
+        {
+            changed.bytes += ITEM_BYTES + key.len();
+            changed.keys.push_back(key);
+        }
+        while changed.bytes > BYTES_MAX
+            && let Some(key) = changed.keys.pop_front()
+        {
+            changed.bytes -= ITEM_BYTES + key.len();
+            changed.first.number += 1;
+        }
+        changed.end() != before
+    }
+}

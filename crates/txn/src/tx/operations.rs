@@ -1,0 +1,108 @@
+//! How a language divides its job into operations, and what the job tells others: replies, signals and messages.
+
+use bytes::Bytes;
+
+use crate::model::error::{Error, Result};
+use crate::model::head::Kind;
+use crate::model::limits::{ITEM_BYTES, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+impl Tx {
+    /// False if the job must not call for a write: its answer is not stored, so it may run twice.
+    #[inline]
+    pub fn may_write(&self) -> bool {
+        self.state().draft.may_write
+    }
+
+    /// Runs one operation, also from within another one. What it writes gets a new revision. If it fails, it has
+    /// written nothing.
+    pub async fn operation<T, E>(
+        &self,
+        run: impl Future<Output = std::result::Result<T, E>>,
+    ) -> std::result::Result<T, E> {
+        let (savepoint, held_bytes) = {
+            let mut state = self.state();
+            state.draft.depth += 1;
+            state.draft.revision = None;
+            (state.savepoint(), state.draft.held_bytes)
+        };
+        let result = run.await;
+        let mut state = self.state();
+        state.draft.depth -= 1;
+        state.draft.held_bytes = held_bytes;
+        state.close(savepoint, result.is_ok());
+        result
+    }
+
+    /// Runs a part of an operation. If it fails, only that part is taken back.
+    pub async fn attempt<T, E>(
+        &self,
+        run: impl Future<Output = std::result::Result<T, E>>,
+    ) -> std::result::Result<T, E> {
+        let savepoint = self.state().savepoint();
+        let result = run.await;
+        self.state().close(savepoint, result.is_ok());
+        result
+    }
+
+    /// True in an operation that another one runs.
+    #[inline]
+    pub fn is_nested(&self) -> bool {
+        self.state().draft.depth > 1
+    }
+
+    /// An error or an abort will keep all that the job has done up to here. Call it between operations.
+    pub fn settle(&self) {
+        self.state().settle();
+    }
+
+    /// True if the job has done so much that it should end, if it can, and let others have their turn.
+    #[inline]
+    pub fn should_yield(&self) -> bool {
+        let State { draft, scope, .. } = &*self.state();
+        let is_long = draft.replies.len() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK;
+        is_long || scope.granted().is_some()
+    }
+
+    /// What so many bytes of writes count towards the job's limits.
+    pub fn weight_of(&self, bytes: usize) -> usize {
+        bytes << u8::from(self.state().draft.fed.is_on)
+    }
+
+    /// Lets `encode` append to the job's replies. It is told how many bytes they may have, so that it can stop early,
+    /// and answers false if it has. An error must end the job.
+    pub fn reply(&self, encode: impl FnOnce(&mut Vec<u8>, usize) -> bool) -> Result<()> {
+        self.check_writes()?;
+        let mut state = self.state();
+        let (limits, draft) = (state.moment.limits, &mut state.draft);
+        let of_leader = limits.replies_bytes.min(limits.done_bytes - draft.written_bytes());
+        let of_caller = draft.replies_bytes_max;
+        let is_complete = encode(&mut draft.replies, of_leader.min(of_caller));
+        if draft.replies.len() > of_caller && of_caller < of_leader {
+            Err(Error::OverReplyLimit)
+        } else if !is_complete || draft.replies.len() > of_leader {
+            Err(limits.replies_too_large())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Wakes the jobs that wait for elements at this key.
+    pub fn signal(&self, kind: Kind, key: &[u8]) {
+        self.state().draft.signal(kind.signal(key));
+    }
+
+    /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does
+    /// no harm twice. Its replies count only if it may wait no longer.
+    pub fn wait_for(&self, kind: Kind, key: &[u8]) {
+        self.state().draft.waits.push(kind.signal(key));
+    }
+
+    /// Sends a message to a channel's subscribers, once the job's writes are committed.
+    pub fn publish(&self, channel: Bytes, message: Bytes) {
+        let draft = &mut self.state().draft;
+        draft.told_bytes += 2 * ITEM_BYTES + channel.len() + message.len();
+        draft.published.push((channel, message));
+    }
+}

@@ -1,0 +1,53 @@
+//! The steady calendar of a split bucket's group: it is set by the calendar once, and then ticks with the group's time.
+//! A split hands it on.
+//!
+//! It is for ttls that a language keeps in its own records. Unlike those in heads, they are not translated when a
+//! backup is restored into groups with other times. Steady dates stay close to the calendar, so they keep their order.
+//! And the calendar dates that release 0.3.0 has stored there are steady dates too.
+
+use crate::model::slots::slot_of;
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+/// A reading of one group's steady calendar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SteadyDate {
+    /// Like the group's time, it follows no step of a clock, and stands still while all members are down.
+    pub now_ms: u64,
+    /// Tells this calendar from those of unrelated groups.
+    pub calendar: u64,
+}
+
+impl Tx {
+    /// In the group of this key; `None` in a whole bucket, or until [`Tx::start_steady_calendar`].
+    pub fn steady_date(&self, key: &[u8]) -> Option<SteadyDate> {
+        let state = self.state();
+        let (time_ms, shift_ms) = match state.scope.granted() {
+            Some(granted) => {
+                let grant = granted.grant_of(slot_of(key))?;
+                (grant.time_ms, grant.appendix.calendar_shift_ms?)
+            }
+            None => (state.moment.time_ms, state.root.calendar_shift_ms?),
+        };
+        Some(SteadyDate {
+            now_ms: time_ms.wrapping_add(shift_ms),
+            calendar: shift_ms,
+        })
+    }
+
+    /// The job is about to store a ttl. The groups of a transaction start theirs when they apply a name in
+    /// [`TIMED_KEYS`](crate::model::names::TIMED_KEYS).
+    pub fn start_steady_calendar(&self) {
+        self.state().start_steady_calendar();
+    }
+}
+
+impl State {
+    /// Does nothing if the calendar has been started, the leader's clock is far off, or some member could not read it.
+    pub(crate) fn start_steady_calendar(&mut self) {
+        let (moment, serves) = (self.moment, self.scope.group().is_some() && !self.awaits_slots());
+        if serves && moment.has_split_recovery && !moment.is_wall_unsound {
+            (self.root.calendar_shift_ms).get_or_insert(moment.wall_ms.wrapping_sub(moment.time_ms));
+        }
+    }
+}

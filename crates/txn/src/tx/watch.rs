@@ -1,0 +1,60 @@
+//! Optimistic concurrency without state for each client. A key that exists shows its revision. For a key that is
+//! absent, the leader knows when it last deleted a key with a similar hash. In doubt a key counts as changed.
+
+use crate::model::error::Result;
+use crate::model::slots::{SLOTS, slot_of};
+use crate::mutants::{Mutant, active};
+use crate::tx::Tx;
+
+/// The revisions at which keys were last deleted.
+#[derive(Default)]
+pub(crate) struct Deletions {
+    /// Any key may have been deleted up to this revision: by an earlier leader, or by a flush.
+    pub any: u64,
+    /// 128 KiB for a group in which keys are deleted.
+    classes: Vec<u64>,
+}
+
+impl Deletions {
+    pub(crate) fn note(&mut self, class: u16, revision: u64) {
+        self.classes.resize(SLOTS.into(), 0);
+        // A transaction over several groups is applied at its own revision, which other slots may have passed.
+        let last = &mut self.classes[usize::from(class)];
+        *last = revision.max(*last);
+    }
+
+    pub(crate) fn last(&self, class: u16) -> u64 {
+        let last = self.classes.get(usize::from(class));
+        last.map_or(self.any, |&last| last.max(self.any))
+    }
+}
+
+impl Tx {
+    /// True if the key has certainly not changed since its group was at `revision`. The job must
+    /// [declare](crate::language::Language::declare) the key: a transaction learns of no other key's deletion.
+    pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
+        let head = self.head(key).await?;
+        let state = self.state();
+        let grant = state.scope.granted().and_then(|granted| granted.grant_of(slot_of(key)));
+        let changed = match head {
+            Some(head) => head.renewal.unwrap_or(head.revision),
+            None if active(Mutant::WatchMissesDeletion) => 0,
+            None => {
+                let class = state.root.class(key);
+                (state.deletions.last(class)).max(grant.map_or(0, |grant| grant.last_deletion(class)))
+            }
+        };
+        // A rescue or a restore may have lost what the client has read.
+        let revision_min = grant.map_or(state.revision_min(), |grant| grant.revision_min);
+        Ok((changed.max(revision_min)..=state.root.revision).contains(&revision))
+    }
+
+    /// A revision below those of all later changes of a key that was just read.
+    pub fn revision_for(&self, key: &[u8]) -> u64 {
+        let state = self.state();
+        // A transaction that writes takes all its groups up to its own revision.
+        let granted = state.scope.granted().filter(|granted| !granted.is_exclusive());
+        let grant = granted.and_then(|granted| granted.grant_of(slot_of(key)));
+        grant.map_or(state.root.revision, |grant| grant.revision)
+    }
+}
