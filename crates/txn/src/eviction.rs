@@ -5,17 +5,16 @@
 //!
 //! Each group of a split bucket keeps to its share of the size by itself. It evicts no key whose slot is locked.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
-use crate::expiry::sweep::{follow_latest_note, follow_notes_now, has_notes};
+use crate::expiry::orphans::{follow_latest_note, follow_notes_now, has_notes};
 use crate::model::events::KeyChange;
 use crate::model::head::Head;
 use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
 use crate::model::names::{self, Name};
+use crate::model::size_limit::Eviction;
 use crate::model::slots::SLOTS;
-use crate::state::leader::Traces;
+use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
@@ -23,139 +22,17 @@ use crate::tx::walk::Walk;
 const SAMPLES_PER_KEY: u64 = 5;
 const SAMPLE_KEYS_MIN: u64 = 16;
 const SAMPLE_KEYS_MAX: u64 = 500;
-/// The uses of twice this many keys are remembered, in about 10 MB.
-const RECENT_KEYS_MAX: usize = 1 << 17;
-/// Counts of uses are halved after this many writes for each key of the bucket.
-const WRITES_PER_HALVING: u64 = 8;
 /// The work and the written bytes that a writer spends on the sweep of trims, before it evicts a collection instead.
 const SWEEP_BUDGET: (usize, usize) = (5 * PIPELINE_WORK, 2 * PIPELINE_BYTES);
 /// The same with that eviction. The writer's own command may need the rest of a job's limit on writes.
 const CATCH_UP_BUDGET: (usize, usize) = (7 * PIPELINE_WORK, 3 * PIPELINE_BYTES);
 
-/// A bucket's limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size {
-    /// 0 for none.
-    pub bytes_max: u64,
-    pub eviction: Eviction,
-}
-
-/// Which keys go: Redis's `maxmemory-policy`. The numbers are stored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Eviction {
-    /// None: operations that add data are refused.
-    #[default]
-    Never = 0,
-    AllKeysLru = 1,
-    AllKeysLfu = 2,
-    AllKeysRandom = 3,
-    VolatileLru = 4,
-    VolatileLfu = 5,
-    VolatileRandom = 6,
-    VolatileTtl = 7,
-}
-
-impl Eviction {
-    /// By their numbers.
-    pub const ALL: [Self; 8] = [
-        Self::Never,
-        Self::AllKeysLru,
-        Self::AllKeysLfu,
-        Self::AllKeysRandom,
-        Self::VolatileLru,
-        Self::VolatileLfu,
-        Self::VolatileRandom,
-        Self::VolatileTtl,
-    ];
-    /// Likewise.
-    pub const NAMES: [&str; 8] = [
-        "noeviction",
-        "allkeys-lru",
-        "allkeys-lfu",
-        "allkeys-random",
-        "volatile-lru",
-        "volatile-lfu",
-        "volatile-random",
-        "volatile-ttl",
-    ];
-
-    pub fn name(self) -> &'static str {
-        Self::NAMES[self as usize]
-    }
-
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|policy| policy.name() == name)
-    }
-
-    /// True if only keys with a ttl may go.
-    fn is_volatile(self) -> bool {
-        matches!(
-            self,
-            Self::VolatileLru | Self::VolatileLfu | Self::VolatileRandom | Self::VolatileTtl
-        )
-    }
-}
-
-/// What a leader remembers for eviction.
-#[derive(Default)]
-pub(crate) struct Uses {
-    /// By the key's hash. Once `recent` is full or old, it replaces `older`.
-    recent: BTreeMap<u64, Use>,
-    older: BTreeMap<u64, Use>,
-    replaced_at: u64,
-    /// Where the next sample begins.
-    sample_from: Name,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Use {
-    count: u64,
-    /// The bucket's revision at the last one.
-    revision: u64,
-}
-
 /// The keys that may go next, the least wanted first.
 #[derive(Default)]
 struct Victims {
-    keys: Vec<(Bytes, Head)>,
+    pub keys: Vec<(Bytes, Head)>,
     /// Others may go later, such as when their slots are no longer locked.
     are_more_to_come: bool,
-}
-
-impl Uses {
-    fn of(&self, hash: u64) -> Use {
-        let aged = |old: &Use| Use {
-            count: old.count / 2,
-            ..*old
-        };
-        let recent = self.recent.get(&hash).copied();
-        recent.or_else(|| self.older.get(&hash).map(aged)).unwrap_or_default()
-    }
-}
-
-impl Tx {
-    /// True if operations that add data are refused: the bucket is above its size, and may evict nothing.
-    #[inline]
-    pub fn is_out_of_room(&self) -> bool {
-        let was_so = self.state().draft.is_out_of_room;
-        was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
-    }
-
-    /// A job has looked up a key that exists.
-    pub(crate) fn note_use(&self, key: &[u8]) {
-        let state = &mut *self.state();
-        if !state.has_size() || state.moment.size.eviction == Eviction::Never {
-            return;
-        }
-        let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
-        if uses.recent.len() >= RECENT_KEYS_MAX
-            || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
-        {
-            (uses.older, uses.replaced_at) = (std::mem::take(&mut uses.recent), revision);
-        }
-        let count = uses.of(hash).count + 1;
-        uses.recent.insert(hash, Use { count, revision });
-    }
 }
 
 /// How an attempt to make room has ended.

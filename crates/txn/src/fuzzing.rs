@@ -2,25 +2,24 @@
 
 use bytes::Bytes;
 
+use crate::database::languages::Languages;
 use crate::database::memory::Memory;
-use crate::language::Languages;
+use crate::model::context::Split;
 use crate::model::feed::calls::Checkpoint;
-use crate::model::job::{Job, JobWriter};
+use crate::model::job::{GROUP_LANGUAGE, Job, JobWriter};
 use crate::model::names;
 use crate::model::page::Range;
+use crate::model::redirect::Redirect;
+use crate::model::script_records::{SHA_BYTES, Script, Shelf};
 use crate::model::slots::SlotRange;
-use crate::model::step::{Ending, Split};
-use crate::participant::checkpoints::Alignment;
-use crate::participant::effects::Effects;
-use crate::participant::language::GROUP_LANGUAGE;
-use crate::participant::split::{Handover, Piece};
-use crate::participant::turns::Place;
+use crate::model::step::Ending;
+use crate::protocol::checkpoints::Alignment;
+use crate::protocol::effects::Effects;
 use crate::protocol::fork::Fork;
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::scripts::{SHA_BYTES, Script, Shelf};
-use crate::state::access::Redirect;
-use crate::state::group::claims::Rank;
-use crate::state::group::locks::{Mode, Wanted};
+use crate::protocol::locks::{Held, Mode, Wanted};
+use crate::protocol::requests::{Reads, Reply, Request};
+use crate::protocol::split::{Handover, Piece};
+use crate::protocol::turns::{Place, Rank};
 
 pub(crate) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());

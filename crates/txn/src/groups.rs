@@ -5,12 +5,13 @@
 //! transaction, finishes another node's, drives a split, or merges the feed. Its calls are jobs in [`GROUP_LANGUAGE`],
 //! so they are routed, repeated, ordered and committed like all others. No clock decides an order or an outcome.
 
-pub use crate::coordinator::recovery::Errand;
-pub use crate::coordinator::routing::directory::Plan;
-pub use crate::coordinator::routing::map::{GroupJob, GroupNumber, Map, Needs, Route};
+pub use crate::coordinator::routing::map::{GroupJob, Map, Needs, Route};
 pub use crate::coordinator::task::{Outgoing, Report, Routine};
 pub use crate::fuzzing::take_untrusted;
-pub use crate::participant::language::GROUP_LANGUAGE;
+pub use crate::model::access_plan::Plan;
+pub use crate::model::job::GROUP_LANGUAGE;
+pub use crate::model::redirect::{Need, Redirect};
 pub use crate::protocol::fork::Fork;
-pub use crate::state::access::{Need, Redirect};
-pub use crate::state::group::slots_in;
+pub use crate::protocol::locks::GroupNumber;
+pub use crate::state::group::record::slots_in;
+pub use crate::state::group::recovery_action::Errand;

@@ -2,28 +2,29 @@
 //! of them.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::coordinator::routing::directory::Plan;
-use crate::database::{self, Coroutine};
-use crate::expiry::trims::Trim;
-use crate::feed::language::{FEED_LANGUAGE, FeedLanguage};
-use crate::kv::ListedPage;
-use crate::model::answers::CallId;
+use crate::model::access_plan::Plan;
 use crate::model::error::{Error, Result};
-use crate::model::feed::entries::Write;
-use crate::model::job::Job;
+use crate::model::job::{Job, LanguageId};
 use crate::model::names::Name;
-use crate::participant::language::{GROUP_LANGUAGE, GroupLanguage};
+use crate::model::notes::Trim;
+use crate::model::page::Write;
 use crate::tx::Tx;
 
-/// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
+/// Which page of a listing a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LanguageId(pub u8);
+pub enum ListedPage {
+    /// A watch may begin at its revision.
+    First,
+    Later,
+    /// It begins in this slot, and may end before any group.
+    Scan(u16),
+    /// No page, but only [`Tx::statistics`].
+    Statistics,
+}
 
 /// Gives the bodies of jobs a meaning. One value serves all groups of a node.
 pub trait Language: 'static {
@@ -95,155 +96,5 @@ pub trait Language: 'static {
     /// reached `work_max`. True if it must be called again. It may touch only the records under the trim's id.
     fn sweep_trim(self: Rc<Self>, _tx: Rc<Tx>, _trim: Trim, _work_max: usize) -> impl Future<Output = bool> {
         std::future::ready(false)
-    }
-}
-
-/// The languages of a node.
-#[derive(Clone, Default)]
-pub struct Languages(Vec<(LanguageId, Rc<dyn DynLanguage>)>);
-
-impl Languages {
-    pub fn with<L: Language>(mut self, language: L) -> Self {
-        assert!(self.find(L::ID).is_none(), "each language has an id of its own");
-        self.0.push((L::ID, Rc::new(language)));
-        self
-    }
-
-    /// Every database has the feed's, and that in which groups are coordinated.
-    pub(crate) fn with_builtin(self) -> Self {
-        if self.has(FEED_LANGUAGE) && self.has(GROUP_LANGUAGE) {
-            self
-        } else {
-            self.with(FeedLanguage).with(GroupLanguage)
-        }
-    }
-
-    /// Takes a job from another node; `None` if it is malformed, or in an unknown language.
-    pub fn check(&self, job: Job) -> Option<Job> {
-        let language = self.find(job.language())?;
-        if job.body().is_empty() {
-            Some(job)
-        } else {
-            language.check(job)
-        }
-    }
-
-    pub fn has(&self, id: LanguageId) -> bool {
-        self.find(id).is_some()
-    }
-
-    /// The languages of a group, whose records only one of them understands.
-    pub fn only(&self, id: LanguageId) -> Self {
-        Self(self.0.iter().filter(|known| known.0 == id).cloned().collect())
-    }
-
-    pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {
-        let mut is_more = false;
-        for (_, language) in &self.0 {
-            tx.settle();
-            is_more |= language.clone().sweep(tx.clone()).await;
-        }
-        is_more
-    }
-
-    pub(crate) async fn sweep_trim(&self, tx: &Rc<Tx>, trim: Trim, work_max: usize) -> bool {
-        let mut is_more = false;
-        for (_, language) in &self.0 {
-            is_more |= language.clone().sweep_trim(tx.clone(), trim, work_max).await;
-        }
-        is_more
-    }
-
-    pub(crate) fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
-        let wakes = self.0.iter().map(|known| known.1.on_writes(tx, writes, are_adopted));
-        wakes.filter(|wakes| *wakes).count() > 0
-    }
-
-    pub(crate) fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
-        self.0.iter().for_each(|known| known.1.on_rescue(shared, id));
-    }
-
-    pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
-        self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
-    }
-}
-
-impl fmt::Debug for Languages {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_list()
-            .entries(self.0.iter().map(|known| known.0))
-            .finish()
-    }
-}
-
-/// A language as a trait object. Its future and the database's own work share one allocation for each job.
-pub(crate) trait DynLanguage {
-    fn check(&self, job: Job) -> Option<Job>;
-    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
-    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
-    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
-    fn listed_page(&self, job: &Job) -> Option<ListedPage>;
-    fn plans(&self) -> bool;
-    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
-    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
-    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64);
-    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
-    fn refuse(&self, error: Error, replies: &mut Vec<u8>);
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
-    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>>;
-}
-
-impl<L: Language> DynLanguage for L {
-    fn check(&self, job: Job) -> Option<Job> {
-        Language::check(self, job)
-    }
-
-    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
-        Language::later_keys(self, job)
-    }
-
-    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
-        Language::declare(self, job, visit)
-    }
-
-    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
-        Language::divide(self, job, part_of)
-    }
-
-    fn listed_page(&self, job: &Job) -> Option<ListedPage> {
-        Language::listed_page(self, job)
-    }
-
-    fn plans(&self) -> bool {
-        L::PLANS
-    }
-
-    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>> {
-        Box::pin(async move { Language::plan(self, tx, &job).await })
-    }
-
-    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
-        Language::on_writes(self, tx, writes, are_adopted)
-    }
-
-    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
-        Language::on_rescue(self, shared, id);
-    }
-
-    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {
-        Box::pin(database::run(self, tx, call, job))
-    }
-
-    fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
-        Language::refuse(self, error, replies);
-    }
-
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>> {
-        Box::pin(Language::sweep(self, tx))
-    }
-
-    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>> {
-        Box::pin(Language::sweep_trim(self, tx, trim, work_max))
     }
 }

@@ -8,49 +8,19 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::model::error::Result;
-use crate::model::feed::entries::Write;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, lasting};
-use crate::model::page::Range;
+use crate::model::page::{Range, Write};
+use crate::model::script_records::{FLUSH, NEW, SHELVES, Script, TEXTS, space_of};
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
+pub use crate::model::script_records::{SHA_BYTES, Shelf};
+
 /// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
 pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
-/// A SHA-1 in hexadecimal.
-pub const SHA_BYTES: usize = 40;
-
-// The records:
-//
-// r               the revision of the last flush, in a split bucket
-// s sha           shelf, text
-// t shelf         how many texts were put on the shelf
-// t shelf place   sha          a ring: a new text takes the place of the oldest
-// u sha           a new `Script` among the writes of a transaction; no such record is ever stored
-const FLUSH: u8 = b'r';
-const TEXTS: u8 = b's';
-const SHELVES: u8 = b't';
-const NEW: u8 = b'u';
-
-/// Which command has stored a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Shelf {
-    Evaluated = 0,
-    Loaded = 1,
-}
-
-/// A script on its way to a group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Script {
-    pub sha: Bytes,
-    pub shelf: Shelf,
-    pub text: Bytes,
-    /// The last flush that its source had seen. A group that has seen a later one refuses it.
-    pub flushed: u64,
-}
 
 /// The SHA-1s that a transaction's job has not found in its first group.
 #[derive(Default)]
@@ -121,11 +91,6 @@ pub async fn flush(tx: &Tx) {
     }
 }
 
-/// True for a record that may differ from group to group.
-pub(crate) fn is_cached(name: &[u8]) -> bool {
-    matches!(space_of(name), Some(TEXTS | SHELVES))
-}
-
 /// Applies a transaction's flush and new scripts to this group's cache. The writes that remain are stored as they are.
 pub(crate) async fn take_writes(tx: &Tx, writes: &mut Vec<Write>) {
     if writes.iter().any(|(name, _)| space_of(name) == Some(FLUSH)) {
@@ -139,12 +104,6 @@ pub(crate) async fn take_writes(tx: &Tx, writes: &mut Vec<Write>) {
 }
 
 impl Script {
-    /// The new script in a write of a transaction.
-    pub(crate) fn in_write(name: &[u8], record: Option<&Bytes>) -> Option<Self> {
-        let record = record.filter(|_| space_of(name) == Some(NEW))?;
-        postcard::from_bytes(record).ok().filter(Self::is_sound)
-    }
-
     /// A copy for another group.
     pub(crate) async fn read(tx: &Tx, sha: Bytes) -> Option<Self> {
         let (shelf, text) = find(tx, &sha).await?;
@@ -156,10 +115,6 @@ impl Script {
             text,
             flushed,
         })
-    }
-
-    pub(crate) fn is_sound(&self) -> bool {
-        self.sha.len() == SHA_BYTES
     }
 
     /// False if it has been flushed on its way.
@@ -215,11 +170,6 @@ async fn clear(tx: &Tx) {
             tx.delete(lasting(TEXTS, &sha));
         }
     }
-}
-
-/// The space of a name that [`lasting`] has made.
-fn space_of(name: &[u8]) -> Option<u8> {
-    name.strip_prefix(b"\0\0L\0\0\0\0")?.first().copied()
 }
 
 fn number_in(record: Option<Bytes>) -> u64 {

@@ -6,10 +6,11 @@
 
 use crate::coordinator::task::Link;
 use crate::model::feed::calls::{Checkpoint, Opening, Refusal};
+use crate::model::limits::NUMBER_MAX;
 use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
-use crate::participant::checkpoints::{Alignment, Standing};
-use crate::protocol::requests::{NUMBER_MAX, Reply, Request};
+use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::requests::{Reply, Request};
 
 /// The pause while a writer's lock keeps a revision open, in milliseconds. It doubles up to the next one.
 const LOCKED_MS: u64 = 2;

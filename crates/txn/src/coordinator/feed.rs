@@ -11,18 +11,20 @@ use crate::coordinator::checkpoints::{self, Setback};
 use crate::coordinator::commit::{Coordinator, Verdict};
 use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{Link, Report, Routine, TIMEOUT_MS};
-use crate::feed::{Position, Record, Records};
 use crate::model::codec::put_number;
+use crate::model::context::Moment;
 use crate::model::feed::calls::{Call, Mark, Opening, Refusal, encode_page};
 use crate::model::feed::entries::{continued, writes_in};
+use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
+use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Home, Name};
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
-use crate::model::step::Moment;
+use crate::model::transfer::{are_shipped, is_shipped};
 use crate::mutants::{Mutant, active};
-use crate::protocol::requests::{NUMBER_MAX, Reads, Reply, Request, are_shipped, is_shipped};
-use crate::state::group::locks::Mode;
+use crate::protocol::locks::Mode;
+use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::Granted;
 
 /// The pause before a group is asked again, in milliseconds.

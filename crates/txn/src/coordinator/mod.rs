@@ -1,4 +1,5 @@
-//! Coordinator.
+//! The active side of a split bucket: routing, and the tasks that call groups. A task may run at any node. It commits a
+//! transaction, drives a split, merges the groups' feeds, or recovers from a failure.
 
 pub(crate) mod checkpoints;
 pub(crate) mod commit;

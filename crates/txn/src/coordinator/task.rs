@@ -13,10 +13,11 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 
-use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::coordinator::routing::map::Map;
+use crate::model::context::Moment;
 use crate::model::job::{Job, Replies};
 use crate::model::names::mixed;
-use crate::model::step::Moment;
+use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
 
 /// How long a call may take unless the routine knows better, in milliseconds: an election and a commit.

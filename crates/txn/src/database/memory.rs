@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::database::Database;
-use crate::language::Languages;
+use crate::database::languages::Languages;
 use crate::model::answers::CallId;
+use crate::model::context::Moment;
 use crate::model::error::Error;
 use crate::model::job::Job;
 use crate::model::names::Name;
 use crate::model::page::{Page, Range};
-use crate::model::step::{Done, Ending, Given, Moment, Step};
+use crate::model::step::{Done, Ending, Given, Step};
 
 /// A group in memory.
 #[derive(Debug)]

@@ -1,41 +1,40 @@
 //! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and
 //! collects its writes.
 
+pub(crate) mod claims;
+pub(crate) mod languages;
 pub(crate) mod memory;
+pub(crate) mod run;
+pub(crate) mod status;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use crate::coordinator::recovery::Errand;
+use crate::database::languages::Languages;
+use crate::database::run::{Coroutine, open};
 use crate::eviction;
 use crate::expiry::sweep;
-use crate::feed::language::FEED_LANGUAGE;
-use crate::feed::{self, trimming};
-use crate::language::{Language, LanguageId, Languages};
+use crate::feed::trimming;
 use crate::model::answers::{Answer, AnswerKind, CallId};
+use crate::model::context::{Blocking, Moment};
 use crate::model::error::{Error, Result};
-use crate::model::job::{Job, Replies};
+use crate::model::feed::records::FEED_SIGNAL;
+use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId, Replies};
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names::{self, Name};
-use crate::model::root::Root;
-use crate::model::slots::slot_of;
-use crate::model::step::{Blocking, Done, Ending, Given, Moment, Step};
+use crate::model::redirect::{Obstacle, Redirect};
+use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
-use crate::participant::checkpoints;
-use crate::participant::language::GROUP_LANGUAGE;
-use crate::state::access::{Obstacle, Redirect};
-use crate::state::group;
-use crate::tx::{Tx, changed_keys, size};
+use crate::participant::{checkpoints, orphaned_ranges};
+use crate::state::group::recovery_action::Errand;
+use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
+use crate::tx::{Tx, size};
 
 /// A lane that is forgotten costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
-
-/// It ends with `None` if the replies are in the draft. An error aborts the job.
-pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
 /// Runs the jobs of one group, for one term of its leader. It remembers what it has written: the driver must log every
 /// [`Done`], or drop the database.
@@ -55,7 +54,7 @@ impl Database {
     /// It reads the root with its first job.
     pub fn new(languages: Languages) -> Self {
         Self {
-            tx: Tx::new(languages.clone()),
+            tx: Tx::new(languages.trim_sweepers()),
             languages: languages.with_builtin(),
             running: None,
             call: None,
@@ -196,10 +195,10 @@ impl Database {
         let is_coordinated = state.scope.granted().is_some();
         state.note_for_copy(&writes);
         if state.list_changes(&writes) {
-            signals.push(changed_keys::SIGNAL);
+            signals.push(CHANGED_KEYS_SIGNAL);
         }
         if state.write_feed(draft.fed, &mut writes) {
-            signals.push(feed::SIGNAL);
+            signals.push(FEED_SIGNAL);
         }
         if state.stored_root.is_some_and(|stored| stored != state.root) && !is_coordinated {
             state.stored_root = Some(state.root);
@@ -293,76 +292,6 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     tx.settle();
     is_more |= trimming::trim(&tx).await;
     checkpoints::ask_for_checkpoint(&tx);
-    is_more |= group::delete_leftovers(&tx).await;
+    is_more |= orphaned_ranges::delete_leftovers(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
-}
-
-pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
-    if !tx.state().draft.is_new {
-        if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
-            match Answer::decode(&record) {
-                Some(answer) if answer.number < call.number => {}
-                Some(_) if active(Mutant::MovedBeforeAnswer) && names_foreign_key(&*language, &tx, &job) => {}
-                Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
-                Some(_) if active(Mutant::ForgottenRunsAgain) => {}
-                Some(_) | None => return Ok(Some(Ending::Stale)),
-            }
-        }
-        tx.state().draft.is_new = true;
-    }
-    open(&tx).await?;
-    if job.may_write() && tx.state().has_size() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
-        let has_room = Box::pin(eviction::make_room(&tx)).await;
-        let mut state = tx.state();
-        state.settle();
-        // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
-        if has_room {
-            (state.draft.work, state.draft.work_at_pause) = (0, 0);
-        }
-    }
-    if !job.body().is_empty() {
-        if job.language() != GROUP_LANGUAGE {
-            tx.state().check_serving()?;
-        }
-        language.run(tx, &job).await?;
-    }
-    Ok(None)
-}
-
-fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
-    let mut is_foreign = false;
-    language.declare(job, &mut |keys| {
-        is_foreign |= keys.iter().any(|key| !tx.slots().contains(slot_of(key)));
-        false
-    });
-    is_foreign
-}
-
-/// Reads the root, once in a term. An abort goes back to here at most.
-async fn open(tx: &Tx) -> Result<()> {
-    if tx.state().stored_root.is_none() {
-        let root = match tx.get(&names::ROOT).await {
-            Some(record) => Root::decode(&record).ok_or(Error::Damaged)?,
-            None => Root {
-                salt: tx.random(),
-                ..Root::default()
-            },
-        };
-        if tx.moment().split.is_some() || tx.moment().may_split {
-            Box::pin(group::open(tx)).await?;
-        }
-        let mut state = tx.state();
-        state.root = root;
-        state.deletions.any = root.revision;
-    } else if tx.state().is_newly_split() {
-        Box::pin(group::open(tx)).await?;
-    }
-    let mut state = tx.state();
-    state.follow_map();
-    state.root.revision = state.root.revision.max(state.revision_min());
-    state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
-    (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);
-    state.stored_root = Some(state.root);
-    state.settle();
-    Ok(())
 }

@@ -1,4 +1,7 @@
-//! Expiry.
+//! The expiry sweep: background work at the leader that deletes expired keys, orphaned records and old stored answers.
+//! It runs in bounded *pieces*, between the jobs of clients.
 
+pub(crate) mod backlog;
+pub(crate) mod orphans;
 pub(crate) mod sweep;
 pub(crate) mod trims;

@@ -6,8 +6,8 @@
 
 use bytes::Bytes;
 
-use crate::feed::{Position, Record, Records};
 use crate::model::feed::calls::{Call, Mark, Refusal, page_of};
+use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
 use crate::model::names::Name;
 use crate::mutants::{Mutant, active};

@@ -4,12 +4,12 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::feed::{PAGE_BYTES, Position, SIGNAL, Topic};
-use crate::language::{Language, LanguageId};
+use crate::language::Language;
 use crate::model::error::{Error, Result};
 use crate::model::feed::calls::{Call, Mark, Refusal, encode_page};
 use crate::model::feed::entries::writes_in;
-use crate::model::job::Job;
+use crate::model::feed::records::{FEED_SIGNAL, PAGE_BYTES, Position, Topic};
+use crate::model::job::{FEED_LANGUAGE, Job, LanguageId};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Page;
@@ -18,7 +18,6 @@ use crate::mutants::{Mutant, active};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
 /// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its
 /// original may have taken since.
 pub(crate) const RESTORE_STEP: u64 = 1 << 38;
@@ -88,7 +87,7 @@ async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Resu
     }
     let records = tx.records(Topic::BUCKET, from, PAGE_RECORDS_MAX).await?;
     if records.is_last && records.records.is_empty() {
-        tx.state().draft.waits.push(SIGNAL);
+        tx.state().draft.waits.push(FEED_SIGNAL);
     }
     records.encode(reply);
     Ok(())

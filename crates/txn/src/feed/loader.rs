@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 
-use crate::feed::Record;
 use crate::model::feed::calls::{Call, Mark, Refusal};
 use crate::model::feed::entries::{Payload, put_write};
+use crate::model::feed::records::Record;
 use crate::model::limits::ITEM_BYTES;
 
 /// A batch of pages is full at so many bytes. It is small, because a client's job may have to wait for it.

@@ -5,12 +5,12 @@
 //! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
 //! The stub's wall clock reading is that of its dropping.
 
-use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
+use crate::model::context::Moment;
 use crate::model::error::Result;
+use crate::model::feed::records::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
-use crate::model::step::Moment;
 use crate::mutants::{Mutant, active};
 use crate::state::background::backlog::TimeIndex;
 use crate::tx::Tx;

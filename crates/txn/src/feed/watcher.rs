@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 
-use crate::feed::{Position, Records};
 use crate::model::feed::calls::{Call, Refusal};
 use crate::model::feed::entries::{CONTINUES, Entry, FLUSHES, Payload};
+use crate::model::feed::records::{Position, Records};
 use crate::model::head::Head;
 use crate::model::job::{Job, Replies};
 use crate::model::names;

@@ -13,6 +13,7 @@ use crate::model::limits::{CONDITION_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX};
 use crate::tx::Tx;
 use crate::tx::heads::Heads;
 
+pub use crate::language::ListedPage;
 pub use locks::{lock, renew, unlock};
 
 /// The revisions that a condition names: none if it is empty, all if it is `*`, else those that stand between its
@@ -68,18 +69,6 @@ pub struct Listing<T> {
     pub items: Vec<T>,
     /// Where the next page begins; `None` after the last one.
     pub next: Option<Bytes>,
-}
-
-/// Which page of a listing a job reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListedPage {
-    /// A watch may begin at its revision.
-    First,
-    Later,
-    /// It begins in this slot, and may end before any group.
-    Scan(u16),
-    /// No page, but only [`Tx::statistics`].
-    Statistics,
 }
 
 impl Revisions<'_> {

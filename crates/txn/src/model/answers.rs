@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use crate::model::codec::{Reader, put_number};
 use crate::model::job::Replies;
+use crate::model::redirect::Redirect;
 use crate::model::step::Ending;
-use crate::state::access::Redirect;
 
 /// Names a call and all its repeats. A lane has one call at a time, and one record for the last answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,6 +1,15 @@
 //! Encoding primitives for jobs, replies and records: LEB128 numbers and length-prefixed bytes.
 
 use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Reads without copying. Each function answers `None` if the input ends too early.
+#[derive(Clone, Debug)]
+pub struct Reader<'a> {
+    whole: &'a Bytes,
+    left: &'a [u8],
+}
 
 #[inline]
 pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
@@ -41,13 +50,6 @@ pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
     let last_bytes = !u128::from_le_bytes(*front) & u128::from_le_bytes([0x80; 16]);
     let length = last_bytes.trailing_zeros() as usize / 8 + 1;
     (length <= 10).then(|| *bytes = &bytes[length..])
-}
-
-/// Reads without copying. Each function answers `None` if the input ends too early.
-#[derive(Clone, Debug)]
-pub struct Reader<'a> {
-    whole: &'a Bytes,
-    left: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
@@ -113,6 +115,15 @@ impl<'a> Reader<'a> {
     pub fn rest(&mut self) -> Bytes {
         self.whole.slice_ref(std::mem::take(&mut self.left))
     }
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(value).expect("it has no map").into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
+    rest.is_empty().then_some(value)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 
 use crate::model::codec::{Reader, put_bytes, put_number};
+use crate::model::names;
 
 const KIND: u8 = 0x0f;
 const HAS_RENEWAL: u8 = 0x10;
@@ -146,4 +147,14 @@ impl Kind {
     pub(crate) fn signal(self, key: &[u8]) -> Bytes {
         [&[self as u8], key].concat().into()
     }
+}
+
+/// The record with another time in its expiry, if it is a head that has one.
+pub(crate) fn retimed(name: &[u8], record: Bytes, change: impl FnOnce(&Expiry) -> u64) -> Bytes {
+    let Some(mut head) = names::is_head(name).then(|| Head::decode(&record)).flatten() else {
+        return record;
+    };
+    let Some(expiry) = &mut head.expiry else { return record };
+    expiry.at_ms = change(expiry);
+    head.encode(head.revision, head.renewal)
 }

@@ -11,10 +11,8 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::language::LanguageId;
 use crate::model::codec::Reader;
 use crate::model::limits::{ENVELOPE_BYTES, JobLimits};
-use crate::participant::language::GROUP_LANGUAGE;
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
@@ -26,6 +24,10 @@ const LIMIT_STEP_BYTES: usize = 4 << 20;
 const LIMIT_POWER_MAX: usize = 32 << 20;
 /// As flags this would be a limit of one step, which every release writes as a power of two.
 const LANGUAGE_FOLLOWS: u8 = LIMIT_STEPS_FROM << LIMIT_SHIFT;
+
+pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
+
+pub const GROUP_LANGUAGE: LanguageId = LanguageId(0x7e);
 
 /// A language, flags, a body, and the key that the body declares. A job with an empty body does nothing.
 #[derive(Clone, Debug, Eq)]
@@ -39,8 +41,16 @@ pub struct Job {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replies(pub Bytes);
 
+/// Encodes a job. The caller keeps it within its [`JobLimits`].
+#[derive(Clone, Debug)]
+pub struct JobWriter(Vec<u8>);
+
+/// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LanguageId(pub u8);
+
 impl Job {
-    /// A job that another node has sent. It must pass [`Languages::check`](crate::language::Languages::check) before it runs.
+    /// A job that another node has sent. It must pass [`Languages::check`](crate::database::languages::Languages::check) before it runs.
     pub fn from_bytes(bytes: Bytes) -> Option<Self> {
         // A coordinator's request may carry all that another job has written.
         let bytes_max = if bytes.starts_with(&[LANGUAGE_FOLLOWS, GROUP_LANGUAGE.0]) {
@@ -154,10 +164,6 @@ impl PartialEq for Job {
 fn flags_at(job: &[u8]) -> usize {
     if job.first() == Some(&LANGUAGE_FOLLOWS) { 2 } else { 0 }
 }
-
-/// Encodes a job. The caller keeps it within its [`JobLimits`].
-#[derive(Clone, Debug)]
-pub struct JobWriter(Vec<u8>);
 
 impl JobWriter {
     /// A job that only reads, with an empty body.

@@ -2,6 +2,32 @@
 
 use crate::model::error::Error;
 
+/// What stands around a transaction's writes in a request to one of its groups.
+pub(crate) const ENVELOPE_BYTES: usize = 64 << 10;
+/// A key is part of the names of its records, and the store limits names.
+pub const KEY_BYTES_MAX: usize = 2048;
+/// What a record or an element counts beyond its bytes: about the memory that holds it.
+pub const ITEM_BYTES: usize = 40;
+/// What an operation may keep in memory, its reply included.
+pub const HELD_BYTES_MAX: usize = 72 << 20;
+/// A pipeline ends after this much of replies and writes, so that other clients get their turn.
+pub const PIPELINE_BYTES: usize = 1 << 20;
+/// A pipeline also ends after this much work. A unit of work is about a microsecond.
+pub(crate) const PIPELINE_WORK: usize = 10_000;
+/// A job pauses after this much work, so that the node's other duties go on.
+pub const PAUSE_WORK: usize = 1_000;
+/// The most records that one scan asks for, and that one piece of the expiry sweep deletes.
+pub const PAGE_RECORDS_MAX: u32 = 1_000;
+/// An answer is kept far longer than any node repeats a call.
+pub const ANSWER_KEPT_MS: u64 = 3_600_000;
+/// The longest content type and request id.
+pub const LABEL_BYTES_MAX: usize = 256;
+/// The longest condition. The head of an HTTP request is shorter.
+pub(crate) const CONDITION_BYTES_MAX: usize = 64 << 10;
+
+/// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
+pub(crate) const NUMBER_MAX: u64 = 1 << 61;
+
 /// How large a job may be. It travels to the leader in one message, its result is one entry of the log, and its replies
 /// are one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,26 +72,3 @@ impl Default for JobLimits {
         Self::SMALL
     }
 }
-
-/// What stands around a transaction's writes in a request to one of its groups.
-pub(crate) const ENVELOPE_BYTES: usize = 64 << 10;
-/// A key is part of the names of its records, and the store limits names.
-pub const KEY_BYTES_MAX: usize = 2048;
-/// What a record or an element counts beyond its bytes: about the memory that holds it.
-pub const ITEM_BYTES: usize = 40;
-/// What an operation may keep in memory, its reply included.
-pub const HELD_BYTES_MAX: usize = 72 << 20;
-/// A pipeline ends after this much of replies and writes, so that other clients get their turn.
-pub const PIPELINE_BYTES: usize = 1 << 20;
-/// A pipeline also ends after this much work. A unit of work is about a microsecond.
-pub(crate) const PIPELINE_WORK: usize = 10_000;
-/// A job pauses after this much work, so that the node's other duties go on.
-pub const PAUSE_WORK: usize = 1_000;
-/// The most records that one scan asks for, and that one piece of the expiry sweep deletes.
-pub const PAGE_RECORDS_MAX: u32 = 1_000;
-/// An answer is kept far longer than any node repeats a call.
-pub const ANSWER_KEPT_MS: u64 = 3_600_000;
-/// The longest content type and request id.
-pub const LABEL_BYTES_MAX: usize = 256;
-/// The longest condition. The head of an HTTP request is shorter.
-pub(crate) const CONDITION_BYTES_MAX: usize = 64 << 10;

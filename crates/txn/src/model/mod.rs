@@ -1,7 +1,10 @@
-//! Model.
+//! Plain data and stored formats: jobs, record names, heads, the root and the feed's records. Nothing here runs a job
+//! or keeps state between jobs.
 
+pub(crate) mod access_plan;
 pub(crate) mod answers;
 pub mod codec;
+pub(crate) mod context;
 pub(crate) mod copy_progress;
 pub(crate) mod error;
 pub(crate) mod events;
@@ -10,7 +13,13 @@ pub(crate) mod head;
 pub(crate) mod job;
 pub mod limits;
 pub mod names;
+pub(crate) mod notes;
 pub(crate) mod page;
+pub(crate) mod redirect;
 pub(crate) mod root;
+pub(crate) mod script_records;
+pub(crate) mod size_limit;
 pub mod slots;
+pub(crate) mod statistics;
 pub(crate) mod step;
+pub(crate) mod transfer;

@@ -16,6 +16,30 @@ pub enum Direction {
     Backwards,
 }
 
+/// Asks for records in the order of their names. The bounds are the same in both directions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    /// The lowest name.
+    pub start: Bytes,
+    /// The first name above the range.
+    pub end: Bytes,
+    /// At least 1.
+    pub records_max: u32,
+    pub direction: Direction,
+}
+
+/// The first records of a range. A page may be short, or empty, before the range ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// All records of the range below `next`, in order. Backwards: all from `next` up, the highest first.
+    pub records: Vec<(Name, Bytes)>,
+    /// The `start` of the rest of the range, or backwards its `end`; `None` if there is no rest.
+    pub next: Option<Bytes>,
+}
+
+/// A record's name, and its value unless it is deleted.
+pub type Write = (Name, Option<Bytes>);
+
 impl Direction {
     /// `Less` if `a` is read before `b`.
     #[inline]
@@ -34,18 +58,6 @@ impl Direction {
             Self::Backwards => items.next_back(),
         })
     }
-}
-
-/// Asks for records in the order of their names. The bounds are the same in both directions.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Range {
-    /// The lowest name.
-    pub start: Bytes,
-    /// The first name above the range.
-    pub end: Bytes,
-    /// At least 1.
-    pub records_max: u32,
-    pub direction: Direction,
 }
 
 impl Range {
@@ -80,15 +92,6 @@ impl Range {
             (None, _) => self.start = self.end.clone(),
         }
     }
-}
-
-/// The first records of a range. A page may be short, or empty, before the range ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Page {
-    /// All records of the range below `next`, in order. Backwards: all from `next` up, the highest first.
-    pub records: Vec<(Name, Bytes)>,
-    /// The `start` of the rest of the range, or backwards its `end`; `None` if there is no rest.
-    pub next: Option<Bytes>,
 }
 
 impl Page {

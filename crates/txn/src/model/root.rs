@@ -5,9 +5,9 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::model::codec::{Reader, put_number};
+use crate::model::context::Moment;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
-use crate::model::step::Moment;
 
 const VERSION: u8 = 4;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.

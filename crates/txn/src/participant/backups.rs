@@ -6,18 +6,19 @@
 use bytes::Bytes;
 
 use crate::feed::language::{self, RESTORE_STEP, is_due};
-use crate::feed::{self, Position, Record, Topic};
 use crate::model::error::Result;
 use crate::model::feed::calls::Refusal;
-use crate::model::feed::entries::Write;
-use crate::model::head::Head;
+use crate::model::feed::records::{FEED_SIGNAL, Position, Record, Topic};
+use crate::model::head::{Head, retimed};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Home, Name};
+use crate::model::page::Write;
 use crate::model::root::{Restored, Root};
+use crate::model::transfer::is_shipped;
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
-use crate::participant::effects::retimed;
-use crate::protocol::requests::{Reply, is_shipped};
+use crate::protocol::requests::Reply;
+use crate::state::group::Rebuild;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -25,13 +26,6 @@ use crate::tx::Tx;
 const REBUILDING: u64 = Restored::FINISHED - 1;
 /// A reader holds so many bytes of each group's feed, and the rest of a revision.
 const TAIL_BYTES: usize = 128 << 10;
-
-/// How far a restored group has come with its records. A new leader begins at the start.
-#[derive(Clone, Default)]
-pub(crate) struct Rebuild {
-    from: Name,
-    keys: u64,
-}
 
 pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply> {
     if tx.state().awaits_slots() {
@@ -51,7 +45,7 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
     let (slots, revision) = (tx.slots(), tx.last_revision());
     let mut closed = tx.state().closed();
     if revision <= after {
-        tx.state().draft.waits.push(feed::SIGNAL);
+        tx.state().draft.waits.push(FEED_SIGNAL);
     }
     let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
     'pages: while next.revision <= closed {
@@ -79,17 +73,6 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
         closed,
         records,
     })
-}
-
-impl State {
-    /// The last revision that the group has closed.
-    pub(crate) fn closed(&mut self) -> u64 {
-        let locked = self.group().locks.floor();
-        if active(Mutant::ClosedIgnoresLocks) {
-            return self.root.revision;
-        }
-        self.root.revision.min(locked)
-    }
 }
 
 pub(crate) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {

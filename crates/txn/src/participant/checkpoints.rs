@@ -9,13 +9,15 @@ use std::cell::Cell;
 
 use serde::{Deserialize, Serialize};
 
-use crate::feed;
+use crate::model::codec::{decode, encode};
 use crate::model::error::Result;
 use crate::model::feed::calls::{Call, Checkpoint, Refusal};
+use crate::model::feed::records::FEED_SIGNAL;
+use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name};
-use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
-use crate::protocol::requests::{NUMBER_MAX, Reply, decode, encode};
+use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
@@ -23,42 +25,19 @@ use crate::tx::walk::Walk;
 const TOPIC: u64 = 1 << 62;
 /// While a bucket is written and its feed is on, it gets a checkpoint this often, in milliseconds. That costs two
 /// entries in each group, and bounds what a watch from a bare revision shows too early.
-const EVERY_MS: u64 = 1_000;
+pub(crate) const EVERY_MS: u64 = 1_000;
 /// After a pause so many may follow each other, so that an occasional write is covered at once.
-const BURST: u64 = 8;
+pub(crate) const BURST: u64 = 8;
 /// A checkpoint stays for so long after the next one, or for as long as the feed's records.
-const KEPT_MS_MIN: u64 = 60_000;
+pub(crate) const KEPT_MS_MIN: u64 = 60_000;
 /// Each new checkpoint deletes at most so many old ones.
 const DELETED_MAX: u32 = 4;
-
-/// What a group does before it tells its [`Standing`]. Repeating it does no harm.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Alignment {
-    /// See [`Call::Mark`].
-    pub kept_ms: u64,
-    pub revision_min: u64,
-    pub checkpoint: Option<Checkpoint>,
-}
-
-/// How far a group has come, or all groups together.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Standing {
-    pub slots: SlotRange,
-    pub revision: u64,
-    /// No further change will have this revision, or a lower one.
-    pub closed: u64,
-    /// No change so far has a higher revision.
-    pub changed: u64,
-    /// The feed has all changes after this revision; 0 while it is off.
-    pub floor: u64,
-    pub latest: Checkpoint,
-}
 
 /// What a leader remembers for its term. A new one takes its group for just changed.
 #[derive(Default)]
 struct Progress {
     /// The revisions after `changed` up to `raised` were skipped.
-    changed: Cell<u64>,
+    pub changed: Cell<u64>,
     raised: Cell<u64>,
     /// The start of the last checkpoint.
     covered: Cell<u64>,
@@ -71,19 +50,12 @@ struct Progress {
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
-    start: u64,
+    pub start: u64,
     time_ms: u64,
 }
 
-impl Alignment {
-    pub(crate) fn is_sound(&self) -> bool {
-        let Checkpoint { since, start } = self.checkpoint.unwrap_or_default();
-        self.kept_ms.max(self.revision_min).max(since).max(start) < NUMBER_MAX
-    }
-}
-
 impl Progress {
-    fn changed(&self, revision: u64) -> u64 {
+    pub(crate) fn changed(&self, revision: u64) -> u64 {
         if revision == self.raised.get() {
             self.changed.get()
         } else {
@@ -100,7 +72,7 @@ pub(crate) fn raise(tx: &Tx, revision: u64) {
         progress.changed.set(progress.changed(state.root.revision));
         progress.raised.set(revision);
         state.root.revision = revision;
-        state.draft.plain_signals.push(feed::SIGNAL);
+        state.draft.plain_signals.push(FEED_SIGNAL);
         if active(Mutant::CloseUnlogged) {
             state.stored_root = Some(state.root);
         }
@@ -234,100 +206,5 @@ pub(crate) fn ask_for_checkpoint(tx: &Tx) {
     if wants_checkpoint(tx) {
         tx.memo::<Progress>().asks_at_ms.set(tx.moment().time_ms + EVERY_MS / 2);
         tx.run_apart(Call::Checkpoint.job());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::database::memory::Memory;
-    use crate::fuzzing::{group, reply_to};
-    use crate::protocol::requests::Request;
-
-    fn align(group: &mut Memory, alignment: Alignment) -> Standing {
-        match reply_to(&Request::Align(alignment).job(), group) {
-            Some(Reply::Standing(standing)) => standing,
-            other => panic!("{other:?} is no standing"),
-        }
-    }
-
-    fn store(group: &mut Memory, since: u64, start: u64) {
-        let alignment = Alignment {
-            kept_ms: 0,
-            revision_min: since,
-            checkpoint: Some(Checkpoint { since, start }),
-        };
-        align(group, alignment);
-    }
-
-    fn start_for(group: &mut Memory, revision: u64) -> u64 {
-        match reply_to(&Request::Rewind(revision).job(), group) {
-            Some(Reply::Checkpoint(checkpoint)) => checkpoint.start,
-            other => panic!("{other:?} is no checkpoint"),
-        }
-    }
-
-    #[test]
-    fn a_revision_has_the_last_checkpoint_before_it_until_the_next_one_is_old() {
-        let mut group = group(SlotRange::ALL);
-        store(&mut group, 10, 7);
-        group.pass(10 * KEPT_MS_MIN);
-        store(&mut group, 20, 19);
-        store(&mut group, 20, 18);
-        store(&mut group, 30, 29);
-        group.change_leader();
-        let starts = |group: &mut Memory| [9, 10, 19, 20, 99].map(|revision| start_for(group, revision));
-        assert_eq!(starts(&mut group), [0, 7, 7, 19, 29]);
-
-        group.pass(KEPT_MS_MIN + 1);
-        store(&mut group, 40, 39);
-        assert_eq!(starts(&mut group), [0, 0, 0, 0, 39]);
-        assert_eq!(start_for(&mut group, 30), 29);
-    }
-
-    #[test]
-    fn a_group_asks_for_checkpoints_only_while_its_feed_has_changes_that_none_covers() {
-        let mut group = group(SlotRange::ALL);
-        group.moment.has_split_recovery = true;
-        let asks = |group: &mut Memory| {
-            group.pass(EVERY_MS);
-            !group.sweep_once().jobs.is_empty()
-        };
-        // The beginning of a split takes a revision.
-        group.call(&Request::Begin(8_192).job());
-        assert!(!asks(&mut group));
-        let keep = Alignment {
-            kept_ms: 3_600_000,
-            ..Alignment::default()
-        };
-        assert_eq!(align(&mut group, keep).changed, 1);
-        assert!(asks(&mut group));
-        store(&mut group, 2, 1);
-        assert_eq!(align(&mut group, keep).changed, 1);
-        assert!(!asks(&mut group));
-        group.call(&Request::Begin(8_192).job());
-        assert!(asks(&mut group));
-    }
-
-    #[test]
-    fn after_a_burst_of_turns_there_is_one_a_second() {
-        let mut group = group(SlotRange::ALL);
-        let turns = |group: &mut Memory| {
-            let replies = (0..3 * BURST).map(|_| reply_to(&Request::Turn.job(), group));
-            replies.filter(|reply| *reply == Some(Reply::Done)).count() as u64
-        };
-        assert_eq!(turns(&mut group), BURST);
-        group.pass(EVERY_MS);
-        assert_eq!(turns(&mut group), 1);
-        group.pass(100 * EVERY_MS);
-        assert_eq!(turns(&mut group), BURST);
-    }
-
-    #[test]
-    fn a_checkpoint_has_these_bytes_for_ever() {
-        let mut group = group(SlotRange::ALL);
-        store(&mut group, 10, 7);
-        let name = b"\0\0F\0\0\0\0\0\x40\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x0a\0\0\0\0";
-        assert_eq!(group.records[&name[..]], b"\x07\xe8\x07"[..]);
     }
 }

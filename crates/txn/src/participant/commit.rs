@@ -8,24 +8,23 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::coordinator::routing::map::GroupNumber;
 use crate::eviction::make_room;
 use crate::model::error::{Error, Result};
-use crate::model::feed::calls::Refusal;
 use crate::model::limits::{KEY_BYTES_MAX, PIPELINE_BYTES};
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::slots::SLOTS;
+use crate::model::statistics::Statistics;
 use crate::mutants::{Mutant, active};
-use crate::participant::effects::Effects;
-use crate::protocol::requests::{Held, Reads, Reply};
-use crate::scripts::{self, Script};
-use crate::state::group::locks::{Lock, Mode, TxnId, Wanted};
+use crate::protocol::effects::Effects;
+use crate::protocol::grant::{Appendix, Grant, GroupSize};
+use crate::protocol::locks::{GroupNumber, Held, Mode, TxnId, Wanted};
+use crate::protocol::requests::{Reads, Reply};
+use crate::scripts;
+use crate::state::group::locks::Lock;
 use crate::state::group::prepared::{Decision, Entry};
-use crate::state::held_locks::{Appendix, Grant, GroupSize};
 use crate::state::leader::State;
 use crate::tx::Tx;
-use crate::tx::statistics::Statistics;
 
 pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
     // Nothing can be evicted from slots that are locked, so a writer's room is made first.
@@ -160,35 +159,6 @@ pub(crate) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std:
     Err(Reply::Busy)
 }
 
-impl State {
-    /// The lock, if the group has had it without a break. Its coordinator has just been heard.
-    pub(crate) fn lock_of(&mut self, held: Held) -> Option<&mut Lock> {
-        let now_ms = self.moment.time_ms;
-        let lock = self.group().locks.held.get_mut(&held.txn)?;
-        lock.heard_ms = now_ms;
-        (lock.ticket == held.ticket || active(Mutant::TicketUnchecked)).then_some(lock)
-    }
-
-    pub(crate) fn unlock(&mut self, txn: TxnId) {
-        let group = self.scope.group_mut().expect("the job runs in a group");
-        group.locks.release(txn, &mut self.draft.plain_signals);
-    }
-
-    /// Their jobs begin again, since the records that they read are about to be deleted or moved.
-    pub(crate) fn end_passing_locks(&mut self) {
-        let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
-        let passing = held.filter(|(_, lock)| lock.mode == Mode::Passing);
-        for txn in Vec::from_iter(passing.map(|(txn, _)| *txn)) {
-            self.unlock(txn);
-        }
-    }
-
-    pub(crate) fn may_read(&mut self, held: Held) -> bool {
-        self.draft.is_provisional = true;
-        self.lock_of(held).is_some()
-    }
-}
-
 pub(crate) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
@@ -207,34 +177,6 @@ pub(crate) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
     }
     let page = tx.scan(range).await;
     Reply::Page(page, tx.state().group().slots().end)
-}
-
-pub(crate) async fn has_scripts(tx: &Tx, shas: &[Bytes]) -> Reply {
-    if tx.state().awaits_slots() {
-        return Reply::Busy;
-    }
-    let mut flags = Vec::new();
-    for sha in shas {
-        flags.push(scripts::find(tx, sha).await.is_some());
-    }
-    Reply::HasScripts(flags, tx.slots().end)
-}
-
-pub(crate) async fn keep_script(tx: &Tx, script: &Script) -> Reply {
-    let is_busy = {
-        let state = &mut *tx.state();
-        // A flush may be prepared. The script would follow it in the feed, and so come back with a restore.
-        state.awaits_slots() || state.root.restored.is_loading() || state.group().is_all_locked()
-    };
-    if is_busy {
-        Reply::Busy
-    } else if tx.moment().is_full {
-        Reply::Refused(Refusal::DiskFull)
-    } else if script.store(tx).await {
-        Reply::Done
-    } else {
-        Reply::Lost
-    }
 }
 
 pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {

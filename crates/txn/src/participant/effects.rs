@@ -2,60 +2,19 @@
 //! elements, and works out the rest by itself: the count of keys, the index of expiries, deletions and the feed.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use crate::feed::Position;
 use crate::model::answers::Answer;
 use crate::model::error::Result;
-use crate::model::feed::entries::Write;
-use crate::model::head::{Expiry, Head};
-use crate::model::limits::{ITEM_BYTES, JobLimits};
+use crate::model::feed::records::Position;
+use crate::model::head::Head;
 use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
-use crate::protocol::requests::{NUMBER_MAX, are_shipped};
+use crate::protocol::effects::{Effects, RECONCILED};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// The signal by which the last transaction of [reconciling](crate::coordinator::reconciling) is known. Nobody waits for it.
-pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Effects {
-    /// The transaction's last one.
-    pub revision: u64,
-    /// A group that has had fewer flushes deletes its keys first.
-    pub flushes: u64,
-    /// All groups have had a say in `flushes`.
-    pub is_of_bucket: bool,
-    /// A new value for the root, in the group's time.
-    pub expiry_held_until_ms: Option<u64>,
-    /// See [`Call::Mark`](crate::model::feed::calls::Call::Mark).
-    pub feed_kept_ms: u64,
-    /// Its date in the feed.
-    pub wall_ms: u64,
-    pub signals: Vec<Bytes>,
-    /// Expiries are in the group's time.
-    pub writes: Vec<Write>,
-}
-
 impl Effects {
-    pub(crate) fn is_sound(&self) -> bool {
-        let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
-        self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
-    }
-
-    /// What the writes count towards a job's limit.
-    pub(crate) fn bytes(&self) -> usize {
-        let weight = |(name, record): &Write| ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
-        self.writes.iter().map(weight).sum()
-    }
-
-    /// True if one entry of the log could not hold the writes twice, as it must while the feed is on.
-    pub(crate) fn is_large(&self) -> bool {
-        self.bytes() > JobLimits::LARGE.writes_bytes / 2
-    }
-
     /// False if they are too large for the group, whose feed was turned on after it had granted the lock.
     pub(crate) fn fit(&self, state: &State) -> bool {
         !(state.root.feed.is_on() && self.is_large())
@@ -133,14 +92,4 @@ impl State {
         }
         self.draft.write(name, record);
     }
-}
-
-/// The record with another time in its expiry, if it is a head that has one.
-pub(crate) fn retimed(name: &[u8], record: Bytes, change: impl FnOnce(&Expiry) -> u64) -> Bytes {
-    let Some(mut head) = names::is_head(name).then(|| Head::decode(&record)).flatten() else {
-        return record;
-    };
-    let Some(expiry) = &mut head.expiry else { return record };
-    expiry.at_ms = change(expiry);
-    head.encode(head.revision, head.renewal)
 }

@@ -5,15 +5,14 @@
 
 use std::rc::Rc;
 
-use crate::language::{Language, LanguageId};
+use crate::language::Language;
+use crate::model::codec::encode;
 use crate::model::error::{Error, Result};
-use crate::model::job::Job;
-use crate::participant::{backups, checkpoints, commit, retained_copies, shared_records, split, turns};
-use crate::protocol::requests::{Reply, Request, encode};
-use crate::scripts::Script;
+use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId};
+use crate::model::script_records::Script;
+use crate::participant::{backups, checkpoints, commit, retained_copies, script_copies, shared_records, split, turns};
+use crate::protocol::requests::{Reply, Request};
 use crate::tx::Tx;
-
-pub const GROUP_LANGUAGE: LanguageId = LanguageId(0x7e);
 
 pub(crate) struct GroupLanguage;
 
@@ -100,11 +99,11 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
-        Request::HasScripts(shas) => commit::has_scripts(tx, &shas).await,
+        Request::HasScripts(shas) => script_copies::has_scripts(tx, &shas).await,
         // It may have lost a flush of the scripts.
         Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
-        Request::KeepScript(script) => commit::keep_script(tx, &script).await,
+        Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,
         Request::Turn => checkpoints::take_turn(tx),
         Request::Records { first, from } => backups::records(tx, first, from).await,
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),

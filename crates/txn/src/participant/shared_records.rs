@@ -1,36 +1,16 @@
 //! The records that all groups have, such as libraries and schemas. Every change of them locks all slots, so each group
 //! has seen a prefix of one sequence of changes. The record [`names::STAMP`] says how long that prefix is.
 
-use bytes::Bytes;
-
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range};
-use crate::protocol::requests::{Held, Reply, is_shipped};
-use crate::scripts;
-use crate::state::leader::State;
+use crate::model::transfer::is_shared;
+use crate::protocol::locks::Held;
+use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 
-/// A page ends with the record that takes it beyond so many bytes, or beyond fewer that were asked for.
-pub(crate) const PAGE_BYTES_MAX: usize = 128 << 10;
 const SCAN_RECORDS_MAX: u32 = 100;
 /// Each table has a shared record among its items. A page looks at so many spaces at most.
 const SPACES_MAX: usize = 256;
-
-/// True for a record that must be the same in all groups.
-pub(crate) fn is_shared(name: &[u8]) -> bool {
-    let is_timed_key = name.starts_with(&names::lasting(names::TIMED_KEYS, b""));
-    is_shipped(name) && names::home_of(name) == Home::Everywhere && !scripts::is_cached(name) && !is_timed_key
-}
-
-impl State {
-    /// The job changes a shared record.
-    pub(crate) fn stamp(&mut self) {
-        if self.moment.has_split_recovery {
-            let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());
-            self.draft.write(names::STAMP, Some(stamp));
-        }
-    }
-}
 
 /// The group's stamp, or 0 without one, and a page of its shared records.
 pub(crate) async fn page(tx: &Tx, held: Held, from: &[u8], bytes_max: usize) -> Reply {

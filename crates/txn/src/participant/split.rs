@@ -8,136 +8,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use crate::database::Database;
-use crate::feed::{PAGE_BYTES, Topic};
+use crate::model::codec::encode;
 use crate::model::copy_progress::{Progress, scale};
 use crate::model::error::Result;
 use crate::model::feed::calls::Refusal;
-use crate::model::feed::entries::Write;
+use crate::model::feed::records::{PAGE_BYTES, Topic};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Home, Name};
+use crate::model::page::Write;
 use crate::model::root::{Feed, Restored, Root};
 use crate::model::slots::SlotRange;
-use crate::model::step::Moment;
+use crate::model::transfer::{is_copied, length_of, skip_to, slotted_from};
 use crate::mutants::{Mutant, active};
-use crate::participant::retained_copies::Kept;
 use crate::protocol::fork::Fork;
-use crate::protocol::requests::{Held, NUMBER_MAX, Reply, is_shipped};
-use crate::scripts;
-use crate::state::group::locks::Mode;
-use crate::state::group::{UNALIGNED, slotted_from};
+use crate::protocol::locks::{Held, Mode};
+use crate::protocol::requests::Reply;
+use crate::protocol::split::{Handover, Inheritance, Piece};
+use crate::state::group::outgoing_copy::{Copy, PAGE_RECORDS};
+use crate::state::group::record::{Kept, UNALIGNED};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
 /// An attempt ends if writers are so many records ahead of it.
 const WRITTEN_MAX: usize = 1 << 20;
-/// The most records of one page of a piece. Clients wait while it is read, and while the child's members store it.
-const PAGE_RECORDS: u32 = 500;
-/// Longer records than this make a page shorter; see [`Moment::background_records_max`].
-const RECORD_BYTES: usize = 1 << 10;
-/// The most records of a piece that are read for the first time, and the most that were written after their copy.
-const NEW_MAX: usize = 8_000;
 const REWRITTEN_MAX: usize = 16_000;
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Piece {
-    /// Of the parent's root.
-    pub flushes: u64,
-    /// The first so many writes are of names that no earlier piece had.
-    pub new: u32,
-    pub writes: Vec<Write>,
-    /// How many records have been written since they were copied; `None` while some have not been copied at all.
-    pub backlog: Option<u64>,
-}
-
-/// What a new group takes over beside the records.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Inheritance {
-    pub slots: SlotRange,
-    pub attempt: u64,
-    time_ms: u64,
-    pub feed_floor: Option<u64>,
-    root: Bytes,
-}
-
-/// The parent as of the entry that narrowed it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Handover {
-    pub inheritance: Inheritance,
-    pub fork: Fork,
-}
-
-pub(crate) struct Copy {
-    attempt: u64,
-    pub slots: SlotRange,
-    flushes: u64,
-    /// The records from this name on are yet to be read.
-    next: Option<Name>,
-    written: BTreeSet<Name>,
-    /// The writes to its slots since the last piece, also those ahead of `next`.
-    recent_writes: usize,
-    /// The size of the records below `next`.
-    bytes: u64,
-    progress: Progress,
-    /// The last piece and its number, for a call that is repeated.
-    last: (u64, Piece),
-}
-
-impl Inheritance {
-    pub(crate) fn is_sound(&self) -> bool {
-        let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
-        self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
-    }
-
-    pub(crate) fn root(&self) -> Root {
-        Root::decode(&self.root).expect("it was checked")
-    }
-}
-
-impl Copy {
-    /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
-    /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
-    /// of a fixed size.
-    fn take_records_wanted(&mut self, moment: &Moment) -> usize {
-        let last = &self.last.1.writes;
-        let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
-        let bearable = moment.background_records_max.map_or(usize::MAX, |records| {
-            records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
-        });
-        let page = bearable.clamp(1, PAGE_RECORDS as usize);
-        let pages = 1 + 2 * std::mem::take(&mut self.recent_writes) / page;
-        NEW_MAX.min(pages * page)
-    }
-
-    /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
-    fn is_complete(&self) -> bool {
-        let is_spared = |name: &Name| self.last.1.backlog == Some(0) && scripts::is_cached(name);
-        self.next.is_none() && self.written.iter().all(is_spared)
-    }
-}
-
-impl Database {
-    /// About how many records the parent of a split has yet to give.
-    pub fn split_records_left(&self) -> u64 {
-        let state = self.tx.state();
-        let Some(copy) = state.scope.group().and_then(|group| group.copy.as_ref()) else {
-            return 0;
-        };
-        let unread = (copy.next.as_ref()).map_or(0, |_| copy.progress.records_left().max(1));
-        unread.saturating_add(copy.written.len() as u64)
-    }
-}
-
-pub(crate) fn length_of((name, record): &Write) -> usize {
-    name.len() + record.as_ref().map_or(0, Bytes::len)
-}
-
-pub(crate) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
-    let is_foreign = matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
-    is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
-}
 
 impl State {
     /// Notes the writes of a job that is over, if their slots are being copied.
@@ -158,19 +53,6 @@ impl State {
         let is_flushed = copy.flushes != self.root.flushes && !active(Mutant::CopyOutlastsFlush);
         if is_flushed || copy.written.len() > WRITTEN_MAX {
             group.copy = None;
-        }
-    }
-
-    /// Counts the writes of a job that is over, as far as the copy has passed their names.
-    #[inline]
-    pub(crate) fn update_size_of_copy(&mut self) {
-        let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {
-            return;
-        };
-        let is_passed = |name: &Name| copy.next.as_ref().is_none_or(|next| name < next);
-        let growth = self.growth(|name| is_passed(name) && is_copied(name, copy.slots, self.root.generation()));
-        if let Some(copy) = &mut self.group().copy {
-            copy.bytes = copy.bytes.saturating_add_signed(growth);
         }
     }
 
@@ -197,6 +79,22 @@ impl State {
     /// In a new group: true if it has every piece of this attempt that it has acknowledged.
     pub(crate) fn has_all_of(&mut self, attempt: u64) -> bool {
         self.group().stored.attempt == attempt && !self.was_rescued_since_clearing()
+    }
+
+    /// The split by which this group gives up the slots from `child` on, at its present revision.
+    pub(crate) fn fork_at(&mut self, child: u16) -> Fork {
+        Fork {
+            parent: self.group().slots().first,
+            child,
+            revision: self.root.revision,
+            wall_ms: self.moment.wall_ms,
+            is_dated: self.moment.has_split_recovery,
+        }
+    }
+
+    /// `own` is the first slot of this group.
+    pub(crate) fn note_fork(&mut self, own: u16, fork: Fork) {
+        self.draft.write(names::split(own, fork.revision), Some(encode(&fork)));
     }
 }
 
@@ -309,15 +207,6 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     };
     (copy.next, copy.last) = (next, (number, piece.clone()));
     Reply::Piece(piece)
-}
-
-/// All but expiries lie in the order of their slots, so those that stay need not be read.
-pub(crate) fn skip_to(from: Name, slots: SlotRange) -> Name {
-    match (&from[..], names::home_of(&from)) {
-        ([0, 0, ..] | [_, _, b'X', ..], _) => from,
-        (_, Home::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
-        _ => from,
-    }
 }
 
 pub(crate) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
@@ -499,35 +388,4 @@ pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
         state.draft.wakes_all = true;
     }
     Reply::Done
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fuzzing::{group, reply_to};
-    use crate::protocol::requests::Request;
-
-    /// A rescue can end the child's log after any page.
-    #[test]
-    fn a_child_that_is_half_cleared_counts_the_keys_that_are_left() {
-        let mut child = group(SlotRange::default());
-        let mut ask = |request: Request| reply_to(&request.job(), &mut child).expect("it is answered");
-        let take = |attempt, writes| {
-            let piece = Piece {
-                writes,
-                ..Piece::default()
-            };
-            Request::Take { attempt, piece }
-        };
-        let head = (Name::copy_from_slice(&names::head(1, 0, b"a")), Some("head".into()));
-        assert_eq!(ask(take(0, vec![head])), Reply::Keys(1));
-
-        let (attempt, mut from) = (1, Name::new());
-        // The heads are on the last page.
-        while let Reply::More(next) = ask(Request::Clear { attempt, from }) {
-            assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(1));
-            from = next;
-        }
-        assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(0));
-    }
 }

@@ -7,161 +7,17 @@
 //! since that client may need them.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use crate::coordinator::routing::map::GroupNumber;
-use crate::coordinator::task::{Link, TIMEOUT_MS};
 use crate::model::limits::KEY_BYTES_MAX;
-use crate::model::slots::{Slots, slot_of};
+use crate::model::redirect::Obstacle;
+use crate::model::slots::Slots;
 use crate::participant::commit::{self, take_lock};
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::state::access::Obstacle;
-use crate::state::group::claims::Rank;
-use crate::state::group::locks::{LAPSE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
-use crate::state::held_locks::Granted;
+use crate::protocol::locks::{Held, LAPSE_MS, Wanted};
+use crate::protocol::requests::{Reads, Reply};
+use crate::protocol::turns::{AWAIT_MS_MAX, Place, Rank};
+use crate::state::group::locks::Waiter;
 use crate::state::leader::State;
 use crate::tx::Tx;
-
-/// A job that waits for elements in several groups looks again after so long, in milliseconds.
-const AWAIT_MS_MAX: u64 = 1_000;
-
-/// A client's place among the waiters.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Place {
-    pub rank: Rank,
-    /// Of the keys that it has waited for.
-    pub signals: Vec<Bytes>,
-}
-
-/// At a coordinator: the locks that groups may have granted again, or may still.
-pub(crate) struct Turn {
-    pub txn: TxnId,
-    /// Where the next attempt's rounds begin, so that it gets new tickets.
-    pub round: u32,
-    pub groups: Vec<GroupNumber>,
-    /// The next attempt claims its keys. Later ones don't, so that claims lapse while a group is down.
-    pub follows_wait: bool,
-}
-
-/// At a group: a transaction that waits for its turn.
-pub(crate) struct Waiter {
-    /// Of the lock that it has given back.
-    ticket: u64,
-    wanted: Wanted,
-    /// By then its call has ended.
-    pub until_ms: u64,
-}
-
-impl Place {
-    /// For a job that began at this time of the link.
-    pub(crate) fn new(link: &Link, since_ms: Option<u64>) -> Self {
-        let age_ms = since_ms.map_or(0, |since_ms| link.now_ms().saturating_sub(since_ms));
-        let since_wall_ms = link.shared().moment.wall_ms.saturating_sub(age_ms);
-        let id = link.random();
-        Self {
-            rank: Rank { since_wall_ms, id },
-            signals: Vec::new(),
-        }
-    }
-
-    pub(crate) fn is_sound(&self) -> bool {
-        self.signals.iter().all(|signal| !signal.is_empty())
-    }
-
-    fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.signals.iter().map(|signal| &signal[1..])
-    }
-
-    /// The request for a lock, in the attempt that has this turn.
-    pub(crate) fn request(&self, wanted: Wanted, reads: Reads, turn: Option<&Turn>) -> Request {
-        let follows_wait = turn.is_some_and(|turn| turn.follows_wait);
-        let is_claimed = |signal: &&Bytes| follows_wait && wanted.slots.around(slot_of(&signal[1..])).is_some();
-        let place = Self {
-            rank: self.rank,
-            signals: self.signals.iter().filter(is_claimed).cloned().collect(),
-        };
-        Request::LockInTurn {
-            wanted,
-            reads,
-            place,
-            queues: false,
-        }
-    }
-
-    /// The job holds no lock. It waits in a group until the earlier clients there have been served.
-    pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: Wanted) -> Turn {
-        let (txn, rank, signals) = (wanted.txn, self.rank, Vec::new());
-        let request = Request::LockInTurn {
-            wanted,
-            reads: Reads::default(),
-            place: Self { rank, signals },
-            queues: true,
-        };
-        link.answer(link.send(group, &request, PATIENCE_MS_MAX, LAPSE_MS / 2))
-            .await;
-        Turn {
-            txn,
-            round: 1,
-            groups: vec![group],
-            follows_wait: false,
-        }
-    }
-
-    /// Ends its claims.
-    pub(crate) fn leave(self, link: &Link) {
-        let slots = Slots::from_iter(self.keys().map(slot_of));
-        let groups = link.map().share_out(&slots).into_iter().map(|(group, _)| group);
-        link.tell_all(groups, &Request::Leave(self.rank));
-    }
-}
-
-impl Turn {
-    /// No attempt will use it.
-    pub(crate) fn give_up(self, link: &Link) {
-        let (txn, is_committed) = (self.txn, false);
-        link.tell_all(self.groups, &Request::End { txn, is_committed });
-    }
-}
-
-/// The job has found no element. It unlocks, and goes on when some group may have one. Answers the groups that keep
-/// its turn; `None` for a job without a place, such as a reader, which takes no element from anybody.
-pub(crate) async fn await_elements(
-    link: &Link,
-    granted: &Granted,
-    signals: Vec<Bytes>,
-    mut place: Option<&mut Place>,
-    until_ms: u64,
-) -> Option<Vec<GroupNumber>> {
-    let mut by_grant = vec![Vec::new(); granted.grants.len()];
-    for (at, signal) in granted.by_grant(signals) {
-        by_grant[at].push(signal);
-    }
-    if let Some(place) = &mut place {
-        place.signals = by_grant.concat();
-    }
-    let rank = place.map(|place| place.rank);
-    let wait_ms = until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
-    let (mut numbers, mut groups) = (Vec::new(), Vec::new());
-    for (at, signals) in by_grant.into_iter().enumerate() {
-        let (group, held) = granted.held(at);
-        if signals.is_empty() {
-            link.tell(group, &Request::Confirm(held));
-            continue;
-        }
-        let request = match rank {
-            Some(rank) => Request::AwaitTurn(held, Place { rank, signals }),
-            None => Request::Await(held, signals),
-        };
-        numbers.push(link.send(group, &request, wait_ms, TIMEOUT_MS));
-        groups.push(group);
-    }
-    if numbers.is_empty() {
-        link.sleep(wait_ms).await;
-    } else {
-        link.any(&numbers).await;
-    }
-    rank.map(|_| groups)
-}
 
 /// Serves [`Request::LockInTurn`].
 pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads, place: Place, queues: bool) -> Reply {

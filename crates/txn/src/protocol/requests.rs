@@ -2,41 +2,30 @@
 //! release may only add variants at the end, behind a feature bit.
 
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::coordinator::routing::map::GroupNumber;
-use crate::feed::Record;
+use crate::model::codec::{decode, encode};
 use crate::model::feed::calls::{Checkpoint, Refusal};
-use crate::model::feed::entries::Write;
-use crate::model::job::{Job, JobWriter};
-use crate::model::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX};
+use crate::model::feed::records::Record;
+use crate::model::job::{GROUP_LANGUAGE, Job, JobWriter};
+use crate::model::limits::{NUMBER_MAX, PAGE_RECORDS_MAX};
 use crate::model::names::{self, Home, Name};
-use crate::model::page::{Page, Range};
+use crate::model::page::{Page, Range, Write};
+use crate::model::script_records::Script;
 use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
-use crate::participant::checkpoints::{Alignment, Standing};
-use crate::participant::effects::Effects;
-use crate::participant::language::GROUP_LANGUAGE;
-use crate::participant::retained_copies::Offer;
-use crate::participant::shared_records::PAGE_BYTES_MAX;
-use crate::participant::split::{Handover, Piece};
-use crate::participant::turns::Place;
-use crate::scripts::Script;
-use crate::state::group::claims::Rank;
-use crate::state::group::locks::{TxnId, Wanted};
-use crate::state::held_locks::{Appendix, Grant};
+use crate::model::transfer::are_shipped;
+use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::effects::Effects;
+use crate::protocol::grant::{Appendix, Grant};
+use crate::protocol::locks::{GroupNumber, Held, TxnId, Wanted};
+use crate::protocol::split::{Handover, Offer, Piece};
+use crate::protocol::turns::{Place, Rank};
 
-/// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
-pub(crate) const NUMBER_MAX: u64 = 1 << 61;
 /// So many scripts are sought with one request.
 pub(crate) const SHAS_MAX: usize = 1_024;
 
-/// One grant of a lock.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Held {
-    pub txn: TxnId,
-    pub ticket: u64,
-}
+/// A page ends with the record that takes it beyond so many bytes, or beyond fewer that were asked for.
+pub(crate) const SHARED_PAGE_BYTES_MAX: usize = 128 << 10;
 
 /// What a job will read. It comes with the locks, which saves a round trip for each.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -261,7 +250,7 @@ impl Request {
             Self::AwaitTurn(_, place) => !place.signals.is_empty() && place.is_sound(),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
-            Self::Shared { from, bytes, .. } => is_bound(from) && (1..=PAGE_BYTES_MAX).contains(bytes),
+            Self::Shared { from, bytes, .. } => is_bound(from) && (1..=SHARED_PAGE_BYTES_MAX).contains(bytes),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,
             Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
             Self::Reread { slots, from } => slots.is_sound() && is_bound(from),
@@ -283,25 +272,6 @@ impl Request {
     }
 }
 
-/// True for a record that travels between groups. Each makes its own index of expiries.
-pub(crate) fn is_shipped(name: &[u8]) -> bool {
-    names::is_name(name) && name[0] != 0xff && names::home_of(name) != Home::Group && !names::is_expiry(name)
-}
-
-pub(crate) fn are_shipped(writes: &[Write]) -> bool {
-    let has_short_key = |name: &Name| !names::is_head(name) || name.len() <= 8 + KEY_BYTES_MAX;
-    writes.iter().all(|(name, _)| is_shipped(name) && has_short_key(name))
-}
-
 fn is_bound(name: &[u8]) -> bool {
     name.len() <= 4_097
-}
-
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(value).expect("it has no map").into()
-}
-
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(value)
 }

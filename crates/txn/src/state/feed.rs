@@ -2,45 +2,18 @@
 
 use bytes::Bytes;
 
-use crate::feed::{Position, Topic, header};
 use crate::model::codec::put_number;
-use crate::model::feed::entries::{CONTINUES, FLUSHES, Write, put_write};
-use crate::model::names;
+use crate::model::feed::entries::{CONTINUES, FLUSHES, put_write};
+use crate::model::feed::records::{Position, Topic, header};
+use crate::model::page::Write;
+use crate::model::{names, script_records};
 use crate::mutants::{Mutant, active};
-use crate::scripts;
-use crate::state::leader::{Savepoint, State};
+use crate::state::job::feed_buffer::Fed;
+use crate::state::job::write_set::Savepoint;
+use crate::state::leader::State;
 
 /// A record ends after so many bytes, so that a reader's page is never much longer than a value.
 const RECORD_BYTES: usize = 256 << 10;
-
-/// The records of the running job.
-#[derive(Default)]
-pub(crate) struct Fed {
-    /// The job's writes count twice.
-    pub is_on: bool,
-    /// Of the entries so far.
-    pub bytes: usize,
-    /// The last revision before the next entry. A reader may have been told that it has all up to here.
-    pub revision: u64,
-    /// The job applies a transaction of several groups, whose records begin here and have this date.
-    pub fixed: Option<(Position, u64)>,
-    full: Vec<(Position, Vec<u8>)>,
-    open: Vec<u8>,
-}
-
-impl Fed {
-    fn end_record(&mut self) {
-        let revision = self.revision;
-        let position = match self.full.last() {
-            Some((last, _)) if last.revision == revision => last.next(),
-            _ => self
-                .fixed
-                .map_or(Position { revision, part: 0 }, |(position, _)| position),
-        };
-        self.open.push(0);
-        self.full.push((position, std::mem::take(&mut self.open)));
-    }
-}
 
 impl State {
     /// Makes an entry of what was written since the savepoint.
@@ -50,7 +23,9 @@ impl State {
         // A group works its index of expiries out by itself, so a coordinator can't count it towards its limit.
         let is_split = self.root.is_split;
         let is_fed = |name: &[u8]| {
-            names::is_data(name) && !(is_split && names::is_expiry(name)) && (has_scripts || !scripts::is_cached(name))
+            names::is_data(name)
+                && !(is_split && names::is_expiry(name))
+                && (has_scripts || !script_records::is_cached(name))
         };
         let (root, fed) = (&mut self.root, &mut self.draft.fed);
         let writes = self.draft.writes.since(&savepoint.mark);

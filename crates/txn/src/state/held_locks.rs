@@ -4,69 +4,19 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use crate::coordinator::routing::map::GroupNumber;
-use crate::model::feed::entries::Write;
+use crate::model::head::retimed;
 use crate::model::names::{self, Home, Name};
+use crate::model::page::Write;
+use crate::model::redirect::Need;
 use crate::model::root::Root;
-use crate::model::slots::{SLOTS, Slots, slot_of};
+use crate::model::slots::{SLOTS, slot_of};
+use crate::model::statistics::Statistics;
+use crate::model::transfer::is_shipped;
 use crate::mutants::{Mutant, active};
-use crate::participant::effects::{Effects, retimed};
-use crate::protocol::requests::{Held, NUMBER_MAX, is_shipped};
-use crate::state::access::Need;
-use crate::state::group::locks::{Mode, TxnId};
-use crate::tx::statistics::Statistics;
-
-/// A lock, and its group as of then.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Grant {
-    pub ticket: u64,
-    pub slots: Slots,
-    pub revision: u64,
-    pub revision_min: u64,
-    /// None of the job's keys here was deleted after this revision, unless [`Appendix::deletions`] says so.
-    pub deleted: u64,
-    pub time_ms: u64,
-    pub flushes: u64,
-    pub flushes_swept: u64,
-    pub expiry_held_until_ms: u64,
-    /// The latest date in its feed.
-    pub wall_ms: u64,
-    pub is_full: bool,
-    pub is_behind: bool,
-    /// The group takes no transaction but the one that aligns it after a rescue.
-    pub is_unaligned: bool,
-    /// Of the whole group. Only readers of all its slots learn which keys expire.
-    pub statistics: Statistics,
-    /// Of the keys that the job names, and the other records that it will read.
-    pub heads: Vec<Write>,
-    #[serde(skip)]
-    pub appendix: Appendix,
-}
-
-/// The fields of a grant that release 0.3.0 lacks. They follow the reply, unless all are empty. Until all members can
-/// read them, they are.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Appendix {
-    /// For the [classes](Root::class) of the job's keys: the revision of the last deletion.
-    pub deletions: BTreeMap<u16, u64>,
-    /// In a bucket with a size: the group's, once it is counted.
-    pub size: Option<GroupSize>,
-    /// The group is above its share of that size, and can evict nothing.
-    pub is_out_of_room: bool,
-    /// The group logs each write twice.
-    pub has_feed: bool,
-    /// See [`Root::calendar_shift_ms`].
-    pub calendar_shift_ms: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct GroupSize {
-    pub bytes: u64,
-    /// The group's share of the bucket's size.
-    pub bytes_max: u64,
-}
+use crate::protocol::effects::Effects;
+use crate::protocol::grant::Grant;
+use crate::protocol::locks::{GroupNumber, Held, Mode, TxnId};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Granted {
@@ -79,19 +29,6 @@ pub(crate) struct Granted {
     pub slack_ms: u64,
     /// Its date in the feed: no earlier than that of any change in its groups.
     pub wall_ms: u64,
-}
-
-impl Grant {
-    pub(crate) fn is_sound(&self) -> bool {
-        let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
-        numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
-    }
-
-    /// The job's keys of this class were not deleted after this revision.
-    pub(crate) fn last_deletion(&self, class: u16) -> u64 {
-        let of_class = self.appendix.deletions.get(&class);
-        of_class.map_or(self.deleted, |last| self.deleted.max(*last))
-    }
 }
 
 impl Granted {

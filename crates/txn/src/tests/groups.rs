@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{Link, Report, Routine};
 use crate::database::memory::Memory;
 use crate::fuzzing::{group, reply_to};
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::step::Ending;
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::state::group::locks::{Mode, Wanted};
+use crate::protocol::locks::{GroupNumber, Held, Mode, Wanted};
+use crate::protocol::requests::{Reads, Reply, Request};
 
 pub(crate) fn ask(group: &mut Memory, request: Request) -> Reply {
     reply_to(&request.job(), group).expect("it is answered")

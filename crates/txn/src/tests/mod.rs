@@ -1,4 +1,12 @@
-//! Tests.
+//! Tests of split buckets that drive whole groups in memory, and so need all layers of the crate.
 
+mod checkpoints;
+mod claims;
 pub(crate) mod groups;
+mod passing_locks;
 mod planted;
+mod prepared;
+mod reconciling;
+mod retained_copies;
+mod script_copies;
+mod split;

@@ -9,40 +9,17 @@ use crate::model::limits::ITEM_BYTES;
 use crate::model::names::{self, Name};
 use crate::model::slots::slot_of;
 use crate::mutants::{Mutant, active};
+use crate::state::changed_keys::{ChangeCursor, Changed};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
 /// Wakes the readers. No [`Kind`](crate::Kind) has this number.
-pub(crate) const SIGNAL: Bytes = Bytes::from_static(&[0xff]);
+pub(crate) const CHANGED_KEYS_SIGNAL: Bytes = Bytes::from_static(&[0xff]);
 /// About 60,000 short keys.
 const BYTES_MAX: usize = 4 << 20;
 const PAGE_BYTES_MAX: usize = 512 << 10;
 /// The list ends if nobody has asked for so long, in milliseconds.
 const KEPT_MS: u64 = 30_000;
-
-/// A place in one leader's list.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChangeCursor {
-    /// Drawn when the list began, and never 0.
-    pub list: u64,
-    pub number: u64,
-}
-
-pub(crate) struct Changed {
-    first: ChangeCursor,
-    keys: VecDeque<Bytes>,
-    bytes: usize,
-    asked_at_ms: u64,
-}
-
-impl Changed {
-    fn end(&self) -> ChangeCursor {
-        ChangeCursor {
-            number: self.first.number + self.keys.len() as u64,
-            ..self.first
-        }
-    }
-}
 
 impl Tx {
     /// The next keys that earlier jobs have changed, and the cursor after them; `None` for any key. If there are none,
@@ -71,7 +48,7 @@ impl Tx {
         let rest = changed.keys.range((cursor.number - changed.first.number) as usize..);
         let keys = Vec::from_iter(rest.take_while(fits).cloned());
         if keys.is_empty() {
-            state.draft.waits.push(SIGNAL);
+            state.draft.waits.push(CHANGED_KEYS_SIGNAL);
         }
         let number = cursor.number + keys.len() as u64;
         (

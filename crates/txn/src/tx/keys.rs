@@ -9,7 +9,7 @@ use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names::{self, Name};
 use crate::model::root::GENERATIONS;
 use crate::model::slots::slot_of;
-use crate::state::leader::{Traces, cost};
+use crate::state::job::write_set::{Traces, cost};
 use crate::tx::Tx;
 
 impl Tx {

@@ -4,6 +4,8 @@
 //! writes are rolled back. So languages handle neither failed reads nor the limit on writes.
 
 pub(crate) mod changed_keys;
+pub(crate) mod events;
+pub(crate) mod forks;
 pub(crate) mod heads;
 pub(crate) mod keys;
 pub(crate) mod operations;
@@ -16,19 +18,22 @@ pub(crate) mod watch;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::task::Poll;
 
 use bytes::Bytes;
 
-use crate::language::Languages;
+use crate::model::context::Moment;
 use crate::model::error::{Error, Result};
 use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
 use crate::model::names::{Name, mixed};
+use crate::model::notes::Trim;
 use crate::model::page::{Direction, Page, Range};
-use crate::model::step::{Given, Moment, Step};
+use crate::model::step::{Given, Step};
 use crate::state::job::last_page::LastPage;
-use crate::state::leader::{State, cost};
+use crate::state::job::write_set::cost;
+use crate::state::leader::State;
 
 /// The running job's access to records.
 pub struct Tx {
@@ -36,18 +41,23 @@ pub struct Tx {
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
     pub(crate) wanted: Cell<Option<Result<Step>>>,
     pub(crate) given: Cell<Given>,
-    /// Any job that makes room may have to sweep what these have trimmed.
-    pub(crate) languages: Languages,
+    /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
+    pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
     own: Weak<Self>,
 }
 
+/// The only part of a language that code below the database calls: see [`crate::Language::sweep_trim`].
+pub(crate) trait TrimSweeper {
+    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>>;
+}
+
 impl Tx {
-    pub(crate) fn new(languages: Languages) -> Rc<Self> {
+    pub(crate) fn new(trim_sweepers: Vec<Rc<dyn TrimSweeper>>) -> Rc<Self> {
         Rc::new_cyclic(|own| Self {
             state: RefCell::default(),
             wanted: Cell::default(),
             given: Cell::default(),
-            languages,
+            trim_sweepers,
             own: own.clone(),
         })
     }

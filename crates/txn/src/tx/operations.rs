@@ -105,4 +105,9 @@ impl Tx {
         draft.told_bytes += 2 * ITEM_BYTES + channel.len() + message.len();
         draft.published.push((channel, message));
     }
+
+    /// How much [work](Tx::work) the job has done.
+    pub fn work_done(&self) -> usize {
+        self.state().draft.work
+    }
 }

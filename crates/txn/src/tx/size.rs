@@ -8,16 +8,17 @@ use crate::model::error::{Error, Result};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
-use crate::model::slots::{SLOTS, slot_of};
-use crate::state::access::Scope;
-use crate::state::leader::State;
+use crate::model::size_limit::Eviction;
+use crate::model::slots::slot_of;
+use crate::state::background::counts::Count;
+use crate::state::background::key_uses::Use;
+use crate::state::scope::Scope;
 use crate::tx::Tx;
 
-/// The first count of a bucket, which has come up to this name.
-pub(crate) struct Count {
-    from: Name,
-    bytes: u64,
-}
+/// The uses of twice this many keys are remembered, in about 10 MB.
+const RECENT_KEYS_MAX: usize = 1 << 17;
+/// Counts of uses are halved after this many writes for each key of the bucket.
+const WRITES_PER_HALVING: u64 = 8;
 
 impl Tx {
     /// The size of the bucket, or of the job's group, with the job's writes; `None` if the bucket has no limit, or is
@@ -52,7 +53,7 @@ impl Tx {
         }
     }
 
-    /// A whole bucket that [may be split](crate::model::step::Moment::may_split) is about so large.
+    /// A whole bucket that [may be split](crate::model::context::Moment::may_split) is about so large.
     pub fn estimate_size(&self, bytes: u64) {
         self.state().estimated_bytes = bytes;
     }
@@ -65,80 +66,28 @@ impl Tx {
         }
         state.draft.write(name, None);
     }
-}
 
-impl State {
+    /// True if operations that add data are refused: the bucket is above its size, and may evict nothing.
     #[inline]
-    pub(crate) fn has_size(&self) -> bool {
-        self.moment.size.bytes_max > 0
+    pub fn is_out_of_room(&self) -> bool {
+        let was_so = self.state().draft.is_out_of_room;
+        was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
     }
 
-    /// The bucket's limit. A group has the share of its slots.
-    pub(crate) fn bytes_max(&self) -> u64 {
-        let slots = self.scope.group().map_or(SLOTS, |group| group.slots().len());
-        (u128::from(self.moment.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
-    }
-
-    #[inline]
-    pub(crate) fn counts_bytes(&self) -> bool {
-        self.has_size() || matches!(self.scope, Scope::Group(_))
-    }
-
-    /// A record had this length before the job.
-    #[inline]
-    pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
-        if self.counts_bytes() {
-            self.draft.lengths.insert(name.clone(), length);
+    /// A job has looked up a key that exists.
+    pub(crate) fn note_use(&self, key: &[u8]) {
+        let state = &mut *self.state();
+        if !state.has_size() || state.moment.size.eviction == Eviction::Never {
+            return;
         }
-    }
-
-    /// The start and the end of the names that may count.
-    fn counted(&self) -> (Name, Name) {
-        if self.root.is_split {
-            (
-                Name::from_static(b"\0\x01\0\0\0\0\0\0"),
-                Name::from_static(b"\xff\0\0\0\0\0\0\0"),
-            )
-        } else {
-            names::of_keys(self.root.generation())
+        let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
+        if uses.recent.len() >= RECENT_KEYS_MAX
+            || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
+        {
+            (uses.older, uses.replaced_at) = (std::mem::take(&mut uses.recent), revision);
         }
-    }
-
-    /// What the job's writes add to the size, as far as their names are among these.
-    pub(crate) fn growth(&self, is_among: impl Fn(&Name) -> bool) -> i64 {
-        if self.draft.writes.bytes() == 0 {
-            return 0;
-        }
-        let (start, end) = self.counted();
-        let range = Range::forwards(start, end, 1);
-        let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
-        let writes = self.draft.writes.within(&range);
-        writes
-            .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
-            .map(|(name, record)| {
-                weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
-            })
-            .sum()
-    }
-
-    /// The job is over, and its writes count.
-    pub(crate) fn update_size(&mut self) {
-        self.update_size_of_copy();
-        let count = self.count.take();
-        if !self.counts_bytes() {
-            if self.draft.writes.bytes() > 0 {
-                self.root.bytes = None;
-            }
-        } else if let Some(bytes) = self.root.bytes {
-            self.root.bytes = Some(bytes.saturating_add_signed(self.growth(|_| true)));
-        } else if let Some(Count { from, bytes }) = count {
-            let bytes = bytes.saturating_add_signed(self.growth(|name| *name < from));
-            if from < self.counted().1 {
-                self.count = Some(Count { from, bytes });
-            } else {
-                self.root.bytes = Some(bytes);
-            }
-        }
+        let count = uses.of(hash).count + 1;
+        uses.recent.insert(hash, Use { count, revision });
     }
 }
 

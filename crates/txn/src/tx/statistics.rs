@@ -2,7 +2,6 @@
 //! If there are many, their share is estimated from the first heads, which are in hash order and so are a fair sample.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::model::error::Result;
 use crate::model::head::Head;
@@ -10,33 +9,14 @@ use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::root::Root;
+use crate::model::statistics::Statistics;
+use crate::state::background::counts::Expiring;
 use crate::tx::Tx;
 
 /// Pages that a count or a sample reads at most. The bucket's other jobs wait meanwhile.
 const PAGES_MAX: usize = 4;
 /// A count of more than a page is good for so long, in milliseconds. Many clients ask whenever they connect.
 const KEPT_MS: u64 = 1_000;
-
-/// The keys of a bucket.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Statistics {
-    /// With expired keys that are not deleted yet. Exact, unless a group of a split bucket has not answered.
-    pub keys: u64,
-    /// How many have a ttl; an estimate if there are thousands.
-    pub expiring_keys: u64,
-    /// What is left of their ttls.
-    pub mean_ttl_ms: u64,
-}
-
-/// The keys that expire, as they were counted last.
-#[derive(Clone, Copy)]
-pub(crate) struct Expiring {
-    root: Root,
-    counted_at_ms: u64,
-    is_costly: bool,
-    keys: u64,
-    mean_at_ms: u64,
-}
 
 impl Tx {
     /// Counts the keys, with a bounded number of reads.

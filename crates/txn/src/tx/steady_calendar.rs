@@ -6,7 +6,6 @@
 //! And the calendar dates that release 0.3.0 has stored there are steady dates too.
 
 use crate::model::slots::slot_of;
-use crate::state::leader::State;
 use crate::tx::Tx;
 
 /// A reading of one group's steady calendar.
@@ -39,15 +38,5 @@ impl Tx {
     /// [`TIMED_KEYS`](crate::model::names::TIMED_KEYS).
     pub fn start_steady_calendar(&self) {
         self.state().start_steady_calendar();
-    }
-}
-
-impl State {
-    /// Does nothing if the calendar has been started, the leader's clock is far off, or some member could not read it.
-    pub(crate) fn start_steady_calendar(&mut self) {
-        let (moment, serves) = (self.moment, self.scope.group().is_some() && !self.awaits_slots());
-        if serves && moment.has_split_recovery && !moment.is_wall_unsound {
-            (self.root.calendar_shift_ms).get_or_insert(moment.wall_ms.wrapping_sub(moment.time_ms));
-        }
     }
 }

@@ -2,32 +2,9 @@
 //! absent, the leader knows when it last deleted a key with a similar hash. In doubt a key counts as changed.
 
 use crate::model::error::Result;
-use crate::model::slots::{SLOTS, slot_of};
+use crate::model::slots::slot_of;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
-
-/// The revisions at which keys were last deleted.
-#[derive(Default)]
-pub(crate) struct Deletions {
-    /// Any key may have been deleted up to this revision: by an earlier leader, or by a flush.
-    pub any: u64,
-    /// 128 KiB for a group in which keys are deleted.
-    classes: Vec<u64>,
-}
-
-impl Deletions {
-    pub(crate) fn note(&mut self, class: u16, revision: u64) {
-        self.classes.resize(SLOTS.into(), 0);
-        // A transaction over several groups is applied at its own revision, which other slots may have passed.
-        let last = &mut self.classes[usize::from(class)];
-        *last = revision.max(*last);
-    }
-
-    pub(crate) fn last(&self, class: u16) -> u64 {
-        let last = self.classes.get(usize::from(class));
-        last.map_or(self.any, |&last| last.max(self.any))
-    }
-}
 
 impl Tx {
     /// True if the key has certainly not changed since its group was at `revision`. The job must

@@ -12,8 +12,8 @@ use crate::model::feed::calls::Refusal;
 use crate::model::names::{self, Home, Name};
 use crate::model::page::{Direction, Page, Range};
 use crate::model::slots::SLOTS;
+use crate::protocol::locks::{LAPSE_MS, Mode};
 use crate::protocol::requests::{Reply, Request};
-use crate::state::group::locks::{LAPSE_MS, Mode};
 use crate::state::held_locks::Granted;
 
 /// So many groups are asked for a page at once.

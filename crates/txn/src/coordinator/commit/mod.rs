@@ -10,20 +10,21 @@ pub(crate) mod fetcher;
 pub(crate) mod passing_locks;
 pub(crate) mod script_copies;
 pub(crate) mod transaction;
+pub(crate) mod turns;
 
 use std::rc::Rc;
 
-use crate::coordinator::recovery::tell_commit;
-use crate::coordinator::routing::map::{GroupNumber, Map};
+use crate::coordinator::commit::turns::Turn;
+use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{Link, Report, TIMEOUT_MS};
 use crate::model::limits::PIPELINE_BYTES;
 use crate::model::root::Feed;
 use crate::model::slots::{SLOTS, SlotRange, Slots};
 use crate::mutants::{Mutant, active};
-use crate::participant::effects::Effects;
-use crate::participant::turns::{Place, Turn};
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::state::group::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::protocol::effects::Effects;
+use crate::protocol::locks::{GroupNumber, Held, LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
+use crate::protocol::requests::{Reads, Reply, Request};
+use crate::protocol::turns::Place;
 use crate::state::held_locks::Granted;
 
 /// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
@@ -82,7 +83,7 @@ impl Coordinator {
         }
     }
 
-    fn map(&self) -> Rc<Map> {
+    pub(crate) fn map(&self) -> Rc<Map> {
         self.map.clone().unwrap_or_else(|| self.link.map())
     }
 
@@ -318,4 +319,18 @@ impl Coordinator {
 
 fn others_of(granted: &Granted) -> Vec<GroupNumber> {
     granted.grants.iter().skip(1).map(|(group, _)| *group).collect()
+}
+
+/// The home forgets the decision only when all others have committed their parts: they would take it for aborted.
+pub(crate) async fn tell_commit(link: &Link, txn: TxnId, home: GroupNumber, others: &[GroupNumber]) -> bool {
+    let is_committed = true;
+    let replies = link.call_all(others.iter().map(|group| (*group, Request::End { txn, is_committed })));
+    if active(Mutant::DecisionDroppedEarly) {
+        link.tell(home, &Request::Forget(txn));
+    }
+    let is_applied = replies.await.iter().all(|reply| *reply == Some(Reply::Done));
+    if is_applied && !others.is_empty() {
+        link.tell(home, &Request::Forget(txn));
+    }
+    is_applied
 }

@@ -1,16 +1,15 @@
 //! Lets a job look at those groups that answer in time. Its locks are [passing](Mode::Passing) ones, so they hold up
 //! nobody and need no order.
 
-use crate::coordinator::routing::map::GroupNumber;
 use crate::coordinator::task::Link;
-use crate::kv::ListedPage;
+use crate::language::ListedPage;
 use crate::model::slots::{SLOTS, SlotRange, Slots};
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::state::group::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::protocol::locks::{GroupNumber, Held, LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::Granted;
 
 /// The pause after a survey has got nothing, in milliseconds.
-const AGAIN_MS: u64 = 20;
+pub(crate) const AGAIN_MS: u64 = 20;
 /// A page of SCAN asks so many groups at most. If they have fewer keys than it wants, it is short.
 const SCAN_GROUPS_MAX: usize = 32;
 
@@ -93,58 +92,4 @@ pub(crate) async fn all_answer(link: &Link) -> bool {
         link.sleep(if is_filling { PATIENCE_MS } else { AGAIN_MS }).await;
     }
     have_answered
-}
-
-#[cfg(test)]
-mod tests {
-    use std::rc::Rc;
-
-    use super::*;
-    use crate::coordinator::commit::Coordinator;
-    use crate::coordinator::routing::map::Map;
-    use crate::coordinator::task::{Report, Routine};
-    use crate::fuzzing::group;
-    use crate::tests::groups::{drive, equal_groups};
-
-    #[test]
-    fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
-        let map = Rc::new(Map::new([(0, 0), (SLOTS / 2, 1)], false));
-        let mut moment = group(SlotRange::ALL).moment;
-        moment.has_split_recovery = true;
-        let mut routine = Routine::new(map.clone(), moment, async |link| {
-            let (all, reads) = (SlotRange::ALL.into(), Reads::default());
-            assert!(
-                Coordinator::new(link, None)
-                    .lock(&all, Mode::Exclusive, &reads)
-                    .await
-                    .is_none()
-            );
-        });
-        for now_ms in [0, 1, 1 + AGAIN_MS] {
-            for report in routine.go_on(now_ms, 0, &map) {
-                let Report::Call(call) = report else { continue };
-                assert_eq!(call.job.as_bytes(), Request::Serves.job().as_bytes());
-                routine.on_answer(call.number.expect("it waits"), None);
-            }
-        }
-        assert!(routine.is_over());
-    }
-
-    #[test]
-    fn a_page_of_scan_asks_few_groups_and_statistics_ask_all() {
-        // Each group has 128 slots.
-        for (page, asked, is_bucket) in [
-            (ListedPage::Scan(0), 0..32, false),
-            (ListedPage::Scan(1_300), 10..42, false),
-            (ListedPage::Scan(SLOTS - 200), 126..128, false),
-            (ListedPage::Statistics, 0..128, true),
-        ] {
-            let count = asked.clone().count();
-            let called = drive(&mut equal_groups(128), async move |link| {
-                let granted = lock(&link, page).await.expect("all groups answer");
-                assert_eq!((granted.grants.len(), granted.is_bucket), (count, is_bucket));
-            });
-            assert_eq!(called, Vec::from_iter(asked), "{page:?}");
-        }
-    }
 }

@@ -7,27 +7,31 @@ use bytes::Bytes;
 
 use crate::coordinator::checkpoints::{self, Setback};
 use crate::coordinator::commit::fetcher::{Failure, Fetcher};
+use crate::coordinator::commit::turns::{self, Turn};
 use crate::coordinator::commit::{Coordinator, Verdict, passing_locks, script_copies};
-use crate::coordinator::routing::directory::Plan;
-use crate::coordinator::routing::map::{GroupNumber, Map, Needs};
+use crate::coordinator::routing::map::{Map, Needs};
 use crate::coordinator::task::{Report, Routine};
 use crate::database::Database;
-use crate::kv::ListedPage;
-use crate::language::Languages;
+use crate::database::languages::Languages;
+use crate::language::ListedPage;
+use crate::model::access_plan::Plan;
 use crate::model::answers::CallId;
+use crate::model::context::Moment;
 use crate::model::error::Error;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::ENVELOPE_BYTES;
+use crate::model::redirect::Need;
 use crate::model::root::Root;
+use crate::model::script_records::Script;
 use crate::model::slots::{SLOTS, Slots};
-use crate::model::step::{Done, Ending, Given, Moment, Step};
+use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
-use crate::participant::turns::{self, Place, Turn};
+use crate::protocol::locks::{GroupNumber, LAPSE_MS, Mode};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::scripts::{Misses, Script};
-use crate::state::access::{Need, Scope};
-use crate::state::group::locks::{LAPSE_MS, Mode};
+use crate::protocol::turns::Place;
+use crate::scripts::Misses;
 use crate::state::held_locks::Granted;
+use crate::state::scope::Scope;
 
 impl Routine {
     /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.

@@ -9,10 +9,11 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 
-use crate::language::{DynLanguage, Languages};
+use crate::database::languages::DynLanguage;
+use crate::model::access_plan::Plan;
 use crate::model::job::Job;
 use crate::model::limits::ITEM_BYTES;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::Name;
 use crate::model::step::{Given, Step};
 use crate::tx::Tx;
 
@@ -20,13 +21,6 @@ use crate::tx::Tx;
 const BYTES_MAX: usize = 16 << 20;
 /// Planning holds up the node. A job that takes longer than about so many milliseconds goes without a plan.
 const PAUSES_MAX: usize = 50;
-
-/// What a job will touch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
-    pub(crate) slots: Vec<u16>,
-    pub(crate) names: Vec<Name>,
-}
 
 pub(crate) struct Directory {
     tx: Rc<Tx>,
@@ -39,24 +33,10 @@ struct Copies {
     bytes: usize,
 }
 
-impl Plan {
-    pub fn touch(&mut self, slot: u16) {
-        self.slots.push(slot);
-    }
-
-    /// The job will get this record.
-    pub fn read(&mut self, name: Name) {
-        if let Home::Slot(slot) = names::home_of(&name) {
-            self.touch(slot);
-        }
-        self.names.extend(names::is_name(&name).then_some(name));
-    }
-}
-
 impl Directory {
     pub(crate) fn new() -> Self {
         Self {
-            tx: Tx::new(Languages::default()),
+            tx: Tx::new(Vec::new()),
             copies: RefCell::default(),
         }
     }

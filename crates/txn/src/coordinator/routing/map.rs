@@ -3,20 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::coordinator::routing::directory::{Directory, Plan};
-use crate::language::Languages;
+use crate::coordinator::routing::directory::Directory;
+use crate::database::languages::Languages;
+use crate::model::access_plan::Plan;
 use crate::model::job::Job;
+use crate::model::redirect::Need;
 use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
 use crate::mutants::{Mutant, active};
+use crate::protocol::locks::{GroupNumber, Mode};
 use crate::protocol::requests::Reads;
-use crate::state::access::Need;
-use crate::state::group::locks::Mode;
 
 /// After so many redirects a job locks the whole bucket: it finds ever new keys.
 const MISSES_MAX: usize = 3;
-
-/// Names a group to the driver.
-pub type GroupNumber = u64;
 
 #[derive(Debug)]
 pub struct Map {

@@ -1,21 +1,15 @@
 //! Drives a split that the cluster has ordered, and finds the slot at which to order one. Either can be begun again at
 //! any time, at any node.
 
-use std::collections::BTreeMap;
-use std::rc::Rc;
-
 use crate::coordinator::commit::Coordinator;
-use crate::coordinator::recovery::claim;
-use crate::coordinator::routing::map::{GroupNumber, Map};
-use crate::coordinator::task::{Link, Report, Routine};
-use crate::model::feed::entries::Write;
+use crate::coordinator::task::{Link, Report};
 use crate::model::names::Name;
+use crate::model::page::Write;
 use crate::model::slots::SlotRange;
-use crate::model::step::Moment;
+use crate::model::transfer::length_of;
 use crate::mutants::{Mutant, active};
-use crate::participant::split::length_of;
-use crate::protocol::requests::{Held, Reads, Reply, Request};
-use crate::state::group::locks::Mode;
+use crate::protocol::locks::{GroupNumber, Held, Mode};
+use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::Granted;
 
 /// The slots are locked once so few written records are left to copy.
@@ -25,86 +19,6 @@ const ROUNDS_MAX: u64 = 100;
 /// For the pace, each record counts as so many bytes more than it has: small ones cost processor time by their number.
 const RECORD_COST_BYTES: u64 = 128;
 const LOCK_ATTEMPTS_MAX: usize = 20;
-/// Each half of an automatic split has at least this share of the bytes.
-const HALF_SHARE_MIN: u64 = 10;
-/// In a bucket with a size, a half's share of the bytes exceeds its share of the slots by so much at most.
-const UNEVEN_PERCENT_MAX: u128 = 10;
-
-impl Routine {
-    /// Makes one attempt to move the slots from `first` on, and reports [`Report::Split`] if they have moved.
-    pub fn split(map: Rc<Map>, moment: Moment, parent: GroupNumber, child: GroupNumber, first: u16) -> Self {
-        Self::new(map, moment, async move |link| {
-            let serves = match split(&link, parent, child, first).await {
-                Some(Child::Serves) => true,
-                Some(Child::LacksSlots) => moment.has_split_recovery && claim(&link, child, first).await.is_some(),
-                None => false,
-            };
-            if serves {
-                link.report(Report::Split);
-            }
-        })
-    }
-
-    /// Reads the group's records, and reports [`Report::Median`], [`Report::Indivisible`] or [`Report::Uneven`], unless
-    /// a call fails or the group has been emptied.
-    pub fn measure(map: Rc<Map>, moment: Moment, group: GroupNumber) -> Self {
-        Self::new(map, moment, async move |link| {
-            let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
-            while let Some(from) = next {
-                let Some(Reply::Sizes(page, rest)) = link.call(group, &Request::Measure(from)).await else {
-                    return;
-                };
-                let mut read_bytes = 0;
-                for (slot, bytes) in page {
-                    *sizes.entry(slot).or_default() += bytes.min(1 << 32);
-                    read_bytes += bytes.min(1 << 32);
-                }
-                link.keep_pace(read_bytes).await;
-                next = rest;
-            }
-            let Some((&largest, _)) = sizes.iter().max_by_key(|(_, bytes)| **bytes) else {
-                return;
-            };
-            let slots = link
-                .map()
-                .ranges()
-                .find(|(other, _)| *other == group)
-                .map(|(_, slots)| slots);
-            let may_split = |first| moment.size.bytes_max == 0 || slots.is_some_and(|it| is_even(&sizes, it, first));
-            link.report(match median(&sizes) {
-                Some(first) if may_split(first) => Report::Median(first),
-                Some(_) => Report::Uneven,
-                None => Report::Indivisible(largest),
-            });
-        })
-    }
-}
-
-/// False if one half would have far more of the bytes than of the slots. Its share of a size would make it evict keys
-/// that the bucket has room for.
-fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
-    let (all, below) = (
-        sizes.values().sum::<u64>(),
-        sizes.range(..first).map(|(_, bytes)| bytes).sum(),
-    );
-    let lower = first.saturating_sub(slots.first);
-    let fits = |(bytes, own): (u64, u16)| {
-        100 * u128::from(bytes) * u128::from(slots.len())
-            <= (100 + UNEVEN_PERCENT_MAX) * u128::from(all) * u128::from(own)
-    };
-    fits((below, lower)) && fits((all - below, slots.len().saturating_sub(lower)))
-}
-
-/// The slot from which on the bytes are nearest to half.
-fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
-    let (total, mut below) = (sizes.values().sum::<u64>(), 0);
-    let smaller_half = |(&slot, &bytes): (&u16, &u64)| {
-        below += bytes;
-        ((below - bytes).min(total - (below - bytes)), slot)
-    };
-    let (bytes, slot) = sizes.iter().map(smaller_half).max()?;
-    (bytes > 0 && bytes >= total / HALF_SHARE_MIN).then_some(slot)
-}
 
 /// Whether a new group has its slots.
 #[derive(PartialEq)]
@@ -227,7 +141,7 @@ impl Copy<'_> {
         activation_after(self.link.call(self.parent, &request).await?)
     }
 
-    /// Answers its [backlog](crate::participant::split::Piece::backlog).
+    /// Answers its [backlog](crate::protocol::split::Piece::backlog).
     async fn next_piece(&mut self) -> Option<Option<u64>> {
         self.pieces += 1;
         let (attempt, number) = (self.attempt, self.pieces);
@@ -248,18 +162,5 @@ impl Copy<'_> {
             self.link.keep_pace(bytes).await;
         }
         Some(backlog)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_median_halves_the_bytes_unless_one_slot_has_nearly_all() {
-        assert_eq!(median(&[(1, 10), (2, 10), (7, 5), (9, 15)].into()), Some(7));
-        assert_eq!(median(&[(1, 20), (2, 100), (3, 5)].into()), Some(2));
-        assert_eq!(median(&[(1, 5), (2, 100), (3, 5)].into()), None);
-        assert_eq!(median(&[(4, 100)].into()), None);
     }
 }

@@ -4,12 +4,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::feed::language::FEED_LANGUAGE;
-use crate::feed::{Position, Record, Records};
 use crate::model::codec::{Reader, put_bytes, put_number};
 use crate::model::error::Error;
 use crate::model::feed::entries::{put_write, writes_in};
-use crate::model::job::{Job, JobWriter, Replies};
+use crate::model::feed::records::{Position, Record, Records};
+use crate::model::job::{FEED_LANGUAGE, Job, JobWriter, Replies};
 use crate::model::names::Name;
 use crate::model::page::Page;
 use crate::model::root::Root;

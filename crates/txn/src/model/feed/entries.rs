@@ -9,17 +9,15 @@
 
 use bytes::Bytes;
 
-use crate::feed::Record;
 use crate::model::codec::{Reader, put_bytes, put_number};
-use crate::model::names::{self, Home, Name};
+use crate::model::feed::records::Record;
+use crate::model::names::{self, Home};
+use crate::model::page::Write;
 
 /// The next record has more writes of the entry.
 pub(crate) const CONTINUES: u8 = 1;
 /// The entry has deleted all keys of earlier generations.
 pub(crate) const FLUSHES: u8 = 2;
-
-/// A record's name, and its value unless it is deleted.
-pub type Write = (Name, Option<Bytes>);
 
 pub(crate) struct Entry {
     pub revision: u64,

@@ -4,10 +4,8 @@
 //! The sweep has one piece in each round of the leader, and a round may bring more garbage than a piece deletes. So
 //! while there is a backlog, writers earn the sweep further pieces.
 
-use crate::database::Database;
 use crate::model::limits::PIPELINE_WORK;
 use crate::model::root::Root;
-use crate::tx::Tx;
 
 /// What the sweep works off within so many milliseconds is no backlog.
 const BEHIND_MS_MIN: u64 = 1_000;
@@ -17,7 +15,7 @@ const EXTRAPOLATION_MAX: u64 = 16;
 /// Deleting a key is less than twice the work of writing it.
 const CREDIT_PER_WORK: usize = 2;
 /// Less credit buys no piece.
-const CREDIT_MIN: usize = 1_000;
+pub(crate) const CREDIT_MIN: usize = 1_000;
 /// A piece costs at least so much credit, also if it gets nowhere.
 const PIECE_WORK_MIN: usize = 100;
 /// Clients wait while credit is spent, so it stays at what the longest pipeline earns.
@@ -44,17 +42,17 @@ pub enum TimeIndex {
 
 /// The time since the sweep was last through with an index. All times are the group's.
 #[derive(Clone, Copy)]
-struct Behind {
-    since_ms: u64,
+pub(crate) struct Behind {
+    pub since_ms: u64,
     /// When the oldest record that it had left then came due, and when the oldest one now did.
-    first_due_ms: u64,
-    due_ms: u64,
-    swept: u64,
+    pub first_due_ms: u64,
+    pub due_ms: u64,
+    pub swept: u64,
 }
 
 impl Behind {
     /// The records that are left are taken to lie as densely in time as those that were swept.
-    fn backlog(self, now_ms: u64) -> SweepBacklog {
+    pub(crate) fn backlog(self, now_ms: u64) -> SweepBacklog {
         let lag_ms = now_ms.saturating_sub(self.due_ms);
         if lag_ms.min(now_ms.saturating_sub(self.since_ms)) < BEHIND_MS_MIN {
             return SweepBacklog::default();
@@ -80,9 +78,9 @@ pub(crate) struct Backlog {
     /// Since when each piece has left notes or a flushed generation.
     orphans_since_ms: Option<u64>,
     /// By [`TimeIndex`].
-    indexes: [Option<Behind>; 3],
+    pub indexes: [Option<Behind>; 3],
     /// The work that the sweep may do beyond its turns.
-    credit: usize,
+    pub credit: usize,
 }
 
 impl Backlog {
@@ -109,7 +107,7 @@ impl Backlog {
         self.credit = if self.estimate(root).records > 0 { left } else { 0 };
     }
 
-    fn estimate(&self, root: &Root) -> SweepBacklog {
+    pub(crate) fn estimate(&self, root: &Root) -> SweepBacklog {
         let of_index = |behind: Option<Behind>| behind.map(|behind| behind.backlog(self.now_ms));
         let [keys, changes, of_language] = self.indexes.map(of_index).map(Option::unwrap_or_default);
         let is_old = |since_ms: u64| self.now_ms.saturating_sub(since_ms) >= BEHIND_MS_MIN;
@@ -129,53 +127,5 @@ impl Backlog {
             records: parts.into_iter().fold(0, u64::saturating_add),
             lag_ms: keys.lag_ms.max(changes.lag_ms).max(of_language.lag_ms),
         }
-    }
-}
-
-impl Tx {
-    /// A piece has deleted so many records of an index. The oldest that it has left has been due for `lag_ms`; `None`
-    /// if none is due.
-    pub fn note_swept(&self, index: TimeIndex, records: u64, lag_ms: Option<u64>) {
-        let was_behind = self.state().backlog.indexes[index as usize].is_some();
-        // Until a new leader meets a record, it only passes the tombstones of old ones.
-        match lag_ms.filter(|_| records > 0 || was_behind) {
-            Some(lag_ms) => self.note_left_due(index, records, lag_ms),
-            None => self.state().backlog.indexes[index as usize] = None,
-        }
-    }
-
-    /// The same for a piece that has met the record that it leaves, as one does that stops at a lock.
-    pub fn note_left_due(&self, index: TimeIndex, records: u64, lag_ms: u64) {
-        let backlog = &mut self.state().backlog;
-        let (now_ms, behind) = (backlog.now_ms, &mut backlog.indexes[index as usize]);
-        let due_ms = now_ms.saturating_sub(lag_ms);
-        let behind = behind.get_or_insert(Behind {
-            since_ms: now_ms,
-            first_due_ms: due_ms,
-            due_ms,
-            swept: 0,
-        });
-        behind.due_ms = due_ms;
-        behind.swept += records;
-    }
-
-    /// The sweep has deleted so many of the elements that [`Tx::note_trim`] was told of.
-    pub fn note_trimmed_swept(&self, elements: u64) {
-        let backlog = &mut self.state().backlog;
-        backlog.trimmed_elements = backlog.trimmed_elements.saturating_sub(elements);
-    }
-}
-
-impl Database {
-    /// As of the last piece of the sweep.
-    pub fn sweep_backlog(&self) -> SweepBacklog {
-        let state = self.tx.state();
-        state.backlog.estimate(&state.root)
-    }
-
-    /// True if a piece of the sweep should go before the next job, even if the sweep has had its turn.
-    pub fn is_sweep_owed(&self) -> bool {
-        let credit = self.tx.state().backlog.credit;
-        credit >= CREDIT_MIN && self.sweep_backlog().records > 0
     }
 }

@@ -1,3 +1,7 @@
-//! State background.
+//! What a leader remembers for its background work. None of it is stored, so a new leader starts afresh.
 
 pub(crate) mod backlog;
+pub(crate) mod counts;
+pub(crate) mod key_uses;
+pub(crate) mod sweep;
+pub(crate) mod trims;

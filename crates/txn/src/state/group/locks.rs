@@ -4,48 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use crate::coordinator::routing::map::GroupNumber;
-use crate::database::Database;
 use crate::model::slots::{SLOTS, SlotRange, Slots};
-use crate::participant::turns::Waiter;
+use crate::protocol::locks::{GroupNumber, Mode, PATIENCE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
 use crate::state::group::claims::{Claim, Claims};
 
-/// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
-pub(crate) const LAPSE_MS: u64 = 2_000;
-/// A request waits for so long at first. Then its coordinator releases all that it has, so that one dead group stops no
-/// other.
-pub(crate) const PATIENCE_MS: u64 = 250;
-/// It waits twice as long each time: over slow links, others hold their locks for longer.
-pub(crate) const PATIENCE_MS_MAX: u64 = LAPSE_MS / 2;
 /// In `Locks::holders`.
 const WRITER: u16 = u16::MAX;
 /// More requests are refused. Each is compared with all that wait.
 const LOCKS_MAX: usize = 4_096;
-
-/// One attempt of a transaction. It is drawn at random.
-pub(crate) type TxnId = u64;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Mode {
-    Exclusive,
-    Shared,
-    /// It waits for the writers that came before it, and holds up nobody.
-    Passing,
-}
-
-/// A request for a lock.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Wanted {
-    pub txn: TxnId,
-    pub mode: Mode,
-    pub slots: Slots,
-    /// Since its client began, or else since its coordinator first asked for locks.
-    pub age_ms: u64,
-    /// Rises each time that the attempt asks. It may have given an earlier grant back.
-    pub round: u32,
-}
 
 pub(crate) struct Lock {
     /// Drawn at random: a leader that mends damage loses its memory, but not its term.
@@ -90,7 +57,16 @@ pub(crate) struct Locks {
     /// The slots for whose signals some job waits.
     awaited: BTreeSet<u16>,
     /// The leader is about to hand over, so it grants no [wide](is_wide) lock.
-    is_draining: bool,
+    pub is_draining: bool,
+}
+
+/// At a group: a transaction that waits for its turn.
+pub(crate) struct Waiter {
+    /// Of the lock that it has given back.
+    pub ticket: u64,
+    pub wanted: Wanted,
+    /// By then its call has ended.
+    pub until_ms: u64,
 }
 
 /// Locks end with their leader's term. A transaction with a wide one has to queue for many slots again then, mostly in
@@ -99,38 +75,13 @@ fn is_wide(mode: Mode, slots: &Slots) -> bool {
     mode != Mode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
 }
 
-impl Database {
-    /// True if a change of the leader would abort a transaction that has locked a range of slots.
-    pub fn holds_wide_lock(&self) -> bool {
-        (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
-    }
-
-    /// The connection to a node has broken, so it has probably died. The next sweep ends what its coordinators hold and
-    /// have not prepared; one that lives begins again. False in a whole bucket.
-    pub fn on_node_lost(&self, node: u32) -> bool {
-        let state = &mut *self.tx.state();
-        let Some(group) = state.scope.group_mut() else {
-            return false;
-        };
-        group.locks.lost_nodes.insert(node);
-        true
-    }
-
-    /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
-    pub fn drain_wide_locks(&self, is_draining: bool) {
-        if let Some(group) = self.tx.state().scope.group_mut() {
-            group.locks.is_draining = is_draining;
-        }
-    }
-}
-
 impl Locks {
     pub(crate) fn len(&self) -> usize {
         self.held.len() + self.waiting.len()
     }
 
     /// A prepared lock does not count: the next leader takes it over.
-    fn holds_wide(&self) -> bool {
+    pub(crate) fn holds_wide(&self) -> bool {
         (self.held.values()).any(|lock| lock.prepared.is_none() && is_wide(lock.mode, &lock.slots))
     }
 

@@ -1,4 +1,6 @@
-//! State job.
+//! State that lasts for one job.
 
+pub(crate) mod feed_buffer;
 pub(crate) mod last_page;
+pub(crate) mod write_set;
 pub(crate) mod writes;

@@ -1,0 +1,65 @@
+//! Repeats a split that a rescue has lost, so that the child gets its slots again.
+
+use crate::coordinator::split::copy::{Child, clear, split};
+use crate::coordinator::task::Link;
+use crate::model::names::Name;
+use crate::model::slots::SlotRange;
+use crate::protocol::locks::GroupNumber;
+use crate::protocol::requests::{Reply, Request};
+use crate::protocol::split::Offer;
+
+/// Repeats a split that a rescue has lost, from the nearest group below that has the slots or keeps a copy of them. If
+/// none does, the child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest
+/// goes first. `None` if this attempt has failed.
+pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
+    let (map, has_split_recovery) = (link.map(), link.shared().moment.has_split_recovery);
+    let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
+    let below = Vec::from_iter(map.ranges().filter(|(_, slots)| slots.first < first));
+    let mut nearest = None;
+    for (parent, _) in below.into_iter().rev() {
+        if split(link, parent, child, first).await? == Child::Serves {
+            return Some(());
+        } else if has_split_recovery {
+            let offer = match link.call(parent, &Request::Offer(SlotRange { first, end })).await? {
+                Reply::Offer(offer) if offer.inheritance.is_sound() => offer,
+                _ => return None,
+            };
+            if offer.has_copy {
+                return take_offer(link, parent, child, offer).await;
+            }
+            nearest.get_or_insert((parent, offer));
+        }
+    }
+    let Some((parent, offer)) = nearest else {
+        return link.call(child, &Request::TakeMappedSlots).await.map(drop);
+    };
+    match resume(link, child, offer.clone(), false).await? {
+        Child::Serves => Some(()),
+        // It has nothing, and begins empty.
+        Child::LacksSlots => take_offer(link, parent, child, offer).await,
+    }
+}
+
+async fn take_offer(link: &Link, parent: GroupNumber, child: GroupNumber, offer: Box<Offer>) -> Option<()> {
+    let (slots, attempt) = (offer.inheritance.slots, offer.inheritance.attempt);
+    if clear(link, child, attempt).await? == Child::Serves {
+        return Some(());
+    }
+    let (flushes, mut next) = (offer.inheritance.root().flushes, Some(Name::new()));
+    while let Some(from) = next {
+        let piece;
+        (piece, next) = match link.call(parent, &Request::Reread { slots, from }).await? {
+            Reply::Reread(piece, next) if piece.flushes == flushes => (piece, next),
+            _ => return None,
+        };
+        if !piece.writes.is_empty() {
+            let reply = link.call(child, &Request::Take { attempt, piece }).await?;
+            matches!(reply, Reply::Keys(_)).then_some(())?;
+        }
+    }
+    (resume(link, child, offer, true).await? == Child::Serves).then_some(())
+}
+
+async fn resume(link: &Link, child: GroupNumber, offer: Box<Offer>, is_copied: bool) -> Option<Child> {
+    Child::of(&link.call(child, &Request::Resume { offer, is_copied }).await?)
+}

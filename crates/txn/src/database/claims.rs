@@ -1,0 +1,62 @@
+//! Makes and ends the [claims](crate::state::group::claims) of blocking jobs that run within one group.
+
+use bytes::Bytes;
+
+use crate::database::Database;
+use crate::database::languages::Languages;
+use crate::model::answers::CallId;
+use crate::model::context::Blocking;
+use crate::model::job::Job;
+use crate::model::step::Ending;
+use crate::protocol::turns::Rank;
+use crate::state::leader::State;
+
+/// The [id](Rank::id) of a job within one group.
+fn id_of(call: CallId) -> u64 {
+    call.caller ^ call.number
+}
+
+impl Database {
+    /// A call will not run again, since its client has gone. True if it has claims, which the next sweep ends.
+    pub fn on_cancelled(&self, call: CallId) -> bool {
+        let state = &mut *self.tx.state();
+        let Some(group) = state.scope.group_mut() else {
+            return false;
+        };
+        let mut has_claims = false;
+        for claim in group.locks.claims.by_key.values_mut().flatten() {
+            if claim.rank.id == id_of(call) {
+                (claim.until_ms, has_claims) = (0, true);
+            }
+        }
+        has_claims
+    }
+}
+
+impl State {
+    /// A blocking job within the group has ended. If its turn has come and it is held up, it claims its keys until it
+    /// runs through. Adds the signals of those who may go on.
+    pub(crate) fn keep_turn(
+        &mut self,
+        (call, job): (CallId, &Job),
+        ending: &Ending,
+        languages: &Languages,
+        signals: &mut Vec<Bytes>,
+    ) {
+        let (Some(group), Some(language)) = (self.scope.group_mut(), languages.find(job.language())) else {
+            return;
+        };
+        let rank = Rank {
+            since_wall_ms: self.moment.asker.since_wall_ms,
+            id: id_of(call),
+        };
+        if !matches!(ending, Ending::Blocked(_)) {
+            group.locks.end_claims(|claim| claim.rank == rank, signals);
+        } else if self.moment.asker.blocking == Blocking::AfterWait {
+            language.declare(job, &mut |keys| {
+                keys.iter().for_each(|key| self.claim(rank, key));
+                true
+            });
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The languages that a node knows, as trait objects.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::database::run::{self, Coroutine};
+use crate::feed::language::FeedLanguage;
+use crate::language::{Language, ListedPage};
+use crate::model::access_plan::Plan;
+use crate::model::answers::CallId;
+use crate::model::error::Error;
+use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId};
+use crate::model::names::Name;
+use crate::model::notes::Trim;
+use crate::model::page::Write;
+use crate::participant::language::GroupLanguage;
+use crate::tx::{TrimSweeper, Tx};
+
+/// The languages of a node.
+#[derive(Clone, Default)]
+pub struct Languages(Vec<(LanguageId, Rc<dyn DynLanguage>)>);
+
+impl Languages {
+    pub fn with<L: Language>(mut self, language: L) -> Self {
+        assert!(self.find(L::ID).is_none(), "each language has an id of its own");
+        self.0.push((L::ID, Rc::new(language)));
+        self
+    }
+
+    /// Every database has the feed's, and that in which groups are coordinated.
+    pub(crate) fn with_builtin(self) -> Self {
+        if self.has(FEED_LANGUAGE) && self.has(GROUP_LANGUAGE) {
+            self
+        } else {
+            self.with(FeedLanguage).with(GroupLanguage)
+        }
+    }
+
+    /// Takes a job from another node; `None` if it is malformed, or in an unknown language.
+    pub fn check(&self, job: Job) -> Option<Job> {
+        let language = self.find(job.language())?;
+        if job.body().is_empty() {
+            Some(job)
+        } else {
+            language.check(job)
+        }
+    }
+
+    pub fn has(&self, id: LanguageId) -> bool {
+        self.find(id).is_some()
+    }
+
+    /// The languages of a group, whose records only one of them understands.
+    pub fn only(&self, id: LanguageId) -> Self {
+        Self(self.0.iter().filter(|known| known.0 == id).cloned().collect())
+    }
+
+    pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {
+        let mut is_more = false;
+        for (_, language) in &self.0 {
+            tx.settle();
+            is_more |= language.clone().sweep(tx.clone()).await;
+        }
+        is_more
+    }
+
+    pub(crate) fn trim_sweepers(&self) -> Vec<Rc<dyn TrimSweeper>> {
+        self.0
+            .iter()
+            .map(|known| known.1.clone() as Rc<dyn TrimSweeper>)
+            .collect()
+    }
+
+    pub(crate) fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        let wakes = self.0.iter().map(|known| known.1.on_writes(tx, writes, are_adopted));
+        wakes.filter(|wakes| *wakes).count() > 0
+    }
+
+    pub(crate) fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        self.0.iter().for_each(|known| known.1.on_rescue(shared, id));
+    }
+
+    pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
+        self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
+    }
+}
+
+impl fmt::Debug for Languages {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_list()
+            .entries(self.0.iter().map(|known| known.0))
+            .finish()
+    }
+}
+
+/// A language as a trait object. Its future and the database's own work share one allocation for each job.
+pub(crate) trait DynLanguage: TrimSweeper {
+    fn check(&self, job: Job) -> Option<Job>;
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
+    fn listed_page(&self, job: &Job) -> Option<ListedPage>;
+    fn plans(&self) -> bool;
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64);
+    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>);
+    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
+}
+
+impl<L: Language> DynLanguage for L {
+    fn check(&self, job: Job) -> Option<Job> {
+        Language::check(self, job)
+    }
+
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        Language::later_keys(self, job)
+    }
+
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        Language::declare(self, job, visit)
+    }
+
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        Language::divide(self, job, part_of)
+    }
+
+    fn listed_page(&self, job: &Job) -> Option<ListedPage> {
+        Language::listed_page(self, job)
+    }
+
+    fn plans(&self) -> bool {
+        L::PLANS
+    }
+
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>> {
+        Box::pin(async move { Language::plan(self, tx, &job).await })
+    }
+
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        Language::on_writes(self, tx, writes, are_adopted)
+    }
+
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        Language::on_rescue(self, shared, id);
+    }
+
+    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {
+        Box::pin(run::run(self, tx, call, job))
+    }
+
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
+        Language::refuse(self, error, replies);
+    }
+
+    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>> {
+        Box::pin(Language::sweep(self, tx))
+    }
+}
+
+impl<L: Language> TrimSweeper for L {
+    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>> {
+        Box::pin(Language::sweep_trim(self, tx, trim, work_max))
+    }
+}

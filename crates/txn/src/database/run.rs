@@ -1,0 +1,90 @@
+//! What every job does before its language runs it: it checks for a stored answer, loads the root, and makes room.
+
+use std::pin::Pin;
+use std::rc::Rc;
+
+use crate::eviction;
+use crate::language::Language;
+use crate::model::answers::{Answer, CallId};
+use crate::model::error::{Error, Result};
+use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job};
+use crate::model::names;
+use crate::model::root::Root;
+use crate::model::slots::slot_of;
+use crate::model::step::Ending;
+use crate::mutants::{Mutant, active};
+use crate::participant::open;
+use crate::tx::Tx;
+
+/// It ends with `None` if the replies are in the draft. An error aborts the job.
+pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
+
+pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
+    if !tx.state().draft.is_new {
+        if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
+            match Answer::decode(&record) {
+                Some(answer) if answer.number < call.number => {}
+                Some(_) if active(Mutant::MovedBeforeAnswer) && names_foreign_key(&*language, &tx, &job) => {}
+                Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
+                Some(_) if active(Mutant::ForgottenRunsAgain) => {}
+                Some(_) | None => return Ok(Some(Ending::Stale)),
+            }
+        }
+        tx.state().draft.is_new = true;
+    }
+    open(&tx).await?;
+    if job.may_write() && tx.state().has_size() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
+        let has_room = Box::pin(eviction::make_room(&tx)).await;
+        let mut state = tx.state();
+        state.settle();
+        // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
+        if has_room {
+            (state.draft.work, state.draft.work_at_pause) = (0, 0);
+        }
+    }
+    if !job.body().is_empty() {
+        if job.language() != GROUP_LANGUAGE {
+            tx.state().check_serving()?;
+        }
+        language.run(tx, &job).await?;
+    }
+    Ok(None)
+}
+
+fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
+    let mut is_foreign = false;
+    language.declare(job, &mut |keys| {
+        is_foreign |= keys.iter().any(|key| !tx.slots().contains(slot_of(key)));
+        false
+    });
+    is_foreign
+}
+
+/// Reads the root, once in a term. An abort goes back to here at most.
+pub(crate) async fn open(tx: &Tx) -> Result<()> {
+    if tx.state().stored_root.is_none() {
+        let root = match tx.get(&names::ROOT).await {
+            Some(record) => Root::decode(&record).ok_or(Error::Damaged)?,
+            None => Root {
+                salt: tx.random(),
+                ..Root::default()
+            },
+        };
+        if tx.moment().split.is_some() || tx.moment().may_split {
+            Box::pin(open::open(tx)).await?;
+        }
+        let mut state = tx.state();
+        state.root = root;
+        state.deletions.any = root.revision;
+    } else if tx.state().is_newly_split() {
+        Box::pin(open::open(tx)).await?;
+    }
+    let mut state = tx.state();
+    state.follow_map();
+    state.root.revision = state.root.revision.max(state.revision_min());
+    state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
+    (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);
+    state.stored_root = Some(state.root);
+    state.settle();
+    Ok(())
+}

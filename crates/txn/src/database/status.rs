@@ -1,0 +1,76 @@
+//! What the driver can ask or tell a database between jobs, about its sweep, its locks and its splits.
+
+use crate::database::Database;
+use crate::model::slots::SlotRange;
+use crate::state::background::backlog::{CREDIT_MIN, SweepBacklog};
+use crate::state::group::Group;
+
+impl Database {
+    /// As of the last piece of the sweep.
+    pub fn sweep_backlog(&self) -> SweepBacklog {
+        let state = self.tx.state();
+        state.backlog.estimate(&state.root)
+    }
+
+    /// True if a piece of the sweep should go before the next job, even if the sweep has had its turn.
+    pub fn is_sweep_owed(&self) -> bool {
+        let credit = self.tx.state().backlog.credit;
+        credit >= CREDIT_MIN && self.sweep_backlog().records > 0
+    }
+
+    /// True if a change of the leader would abort a transaction that has locked a range of slots.
+    pub fn holds_wide_lock(&self) -> bool {
+        (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
+    }
+
+    /// The connection to a node has broken, so it has probably died. The next sweep ends what its coordinators hold and
+    /// have not prepared; one that lives begins again. False in a whole bucket.
+    pub fn on_node_lost(&self, node: u32) -> bool {
+        let state = &mut *self.tx.state();
+        let Some(group) = state.scope.group_mut() else {
+            return false;
+        };
+        group.locks.lost_nodes.insert(node);
+        true
+    }
+
+    /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
+    pub fn drain_wide_locks(&self, is_draining: bool) {
+        if let Some(group) = self.tx.state().scope.group_mut() {
+            group.locks.is_draining = is_draining;
+        }
+    }
+
+    /// About how many records the parent of a split has yet to give.
+    pub fn split_records_left(&self) -> u64 {
+        let state = self.tx.state();
+        let Some(copy) = state.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return 0;
+        };
+        let unread = (copy.next.as_ref()).map_or(0, |_| copy.progress.records_left().max(1));
+        unread.saturating_add(copy.written.len() as u64)
+    }
+
+    /// In a split bucket: the slots that the group's own record gives it, once a job has run.
+    pub fn group_slots(&self) -> Option<SlotRange> {
+        let slots = self.tx.state().scope.group().map(Group::slots);
+        slots.filter(|slots| !slots.is_empty())
+    }
+
+    /// True while a rescue keeps the group from serving its slots.
+    pub fn awaits_reconciling(&self) -> bool {
+        self.tx.state().awaits_reconciling()
+    }
+
+    /// How much of [`Database::group_bytes`] is kept for new groups.
+    pub fn kept_bytes(&self) -> u64 {
+        self.tx.state().kept_bytes()
+    }
+
+    /// Says whether every replica has the entry with which the group got its slots, and all records before it.
+    pub fn set_replicated(&mut self, is_replicated: bool) {
+        if let Some(group) = self.tx.state().scope.group_mut() {
+            group.is_replicated = is_replicated;
+        }
+    }
+}

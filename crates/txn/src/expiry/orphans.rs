@@ -1,0 +1,150 @@
+//! Deletes orphaned records: the elements of deleted keys, trimmed elements and flushed generations.
+//! [Notes](crate::model::notes) say where they are.
+
+use bytes::Bytes;
+
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::model::notes::{Note, Trim, rest_under};
+use crate::model::root::GENERATIONS;
+use crate::state::background::trims::PIECE_WORK_MIN;
+use crate::tx::Tx;
+
+/// Each note costs two reads.
+const NOTES_PER_PIECE: usize = 32;
+
+/// True if records of deleted keys or of trims may be left.
+pub(crate) fn has_notes(tx: &Tx) -> bool {
+    let state = tx.state();
+    if state.root.is_split {
+        state.sweep.notes_from.is_some()
+    } else {
+        state.root.notes_swept < state.root.notes
+    }
+}
+
+/// Deletes a piece of those records, apart from the sweep. False if a lock holds that up.
+pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
+    if !tx.is_split() {
+        follow_notes(tx, PIECE_WORK_MIN).await;
+        return true;
+    }
+    let mut from = tx.state().sweep.notes_from.clone();
+    let goes_on = follow_slotted_notes(tx, &mut from, PIECE_WORK_MIN).await || from.is_none();
+    tx.state().sweep.notes_from = from;
+    tx.settle();
+    goes_on
+}
+
+/// Deletes a piece of the records of a key that was deleted lately, ahead of its note's turn. False if there is none.
+pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
+    let Some(name) = tx.state().trims.latest_notes.pop_back() else {
+        return false;
+    };
+    let record = if tx.may_clean(&name) { tx.get(&name).await } else { None };
+    let Some(note) = record.as_ref().and_then(Note::decode).filter(|note| note.id.is_some()) else {
+        return true;
+    };
+    let page = tx.scan(note.rest(PAGE_RECORDS_MAX)).await;
+    delete_orphans(tx, page.records);
+    // A finished note stays for the sweep, which keeps count of them.
+    if let Some(from) = page.next {
+        tx.state().trims.on_note_of_key(&name);
+        tx.put(name, Note { from, ..note }.encode());
+    }
+    true
+}
+
+pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
+    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
+    for _ in 0..NOTES_PER_PIECE {
+        let root = tx.state().root;
+        if root.notes_swept >= root.notes || records_left == 0 {
+            return;
+        }
+        let name = names::note(root.notes_swept);
+        let record = tx.get(&name).await.unwrap_or_default();
+        if let Some(trim) = Trim::decode(&record) {
+            trim.follow(tx, work_max).await;
+            if tx.work_done() >= work_max {
+                records_left = 0;
+            }
+        } else if let Some(note) = Note::decode(&record) {
+            let page = tx.scan(note.rest(records_left)).await;
+            records_left -= page.records.len() as u32;
+            delete_orphans(tx, page.records);
+            if let Some(from) = page.next {
+                return tx.put(name, Note { from, ..note }.encode());
+            }
+            tx.state().root.flushes_swept += u64::from(note.id.is_none());
+        }
+        tx.delete(name);
+        tx.state().root.notes_swept += 1;
+    }
+}
+
+/// The notes of a split bucket move with their slots, so they have no numbers. True if more is due.
+pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
+    let Some(start) = from else { return false };
+    let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
+    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
+    for (name, record) in notes.records {
+        *from = Some(name.clone());
+        if tx.has_left(&name) {
+            continue;
+        } else if records_left == 0 || !tx.may_clean(&name) {
+            return records_left == 0;
+        }
+        if let Some(trim) = Trim::decode(&record) {
+            // The next note may have the same name.
+            delete_slotted_note(tx, name.clone());
+            if let Some(next) = trim.follow(tx, work_max).await {
+                *from = Some(name.min(next));
+                return true;
+            } else if tx.work_done() >= work_max {
+                return true;
+            }
+            continue;
+        }
+        if let Some(note) = Note::decode(&record) {
+            let page = tx.scan(note.rest(records_left)).await;
+            records_left -= page.records.len() as u32;
+            delete_orphans(tx, page.records);
+            if let Some(from) = page.next {
+                tx.put(name, Note { from, ..note }.encode());
+                return true;
+            }
+        }
+        delete_slotted_note(tx, name);
+    }
+    *from = notes.next;
+    from.is_some()
+}
+
+fn delete_slotted_note(tx: &Tx, name: Name) {
+    tx.delete(name);
+    let backlog = &mut tx.state().backlog;
+    backlog.notes = backlog.notes.saturating_sub(1);
+}
+
+/// Only a flush leaves heads among these records.
+fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
+    let heads = records.iter().filter(|(name, _)| names::is_head(name)).count();
+    records.into_iter().for_each(|(name, _)| tx.delete(name));
+    let backlog = &mut tx.state().backlog;
+    backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
+}
+
+/// Each group of a split bucket empties its flushed generations in turn. True if more is due.
+pub(crate) async fn empty_flushed(tx: &Tx, from: &mut Name) -> bool {
+    let root = tx.state().root;
+    if root.flushes_swept >= root.flushes {
+        return false;
+    }
+    let generation = (root.flushes_swept % GENERATIONS) as u16 + 1;
+    let page = (tx.scan(rest_under(&generation.to_be_bytes(), from, PAGE_RECORDS_MAX))).await;
+    delete_orphans(tx, page.records);
+    tx.state().root.flushes_swept += u64::from(page.next.is_none());
+    *from = page.next.unwrap_or_default();
+    true
+}

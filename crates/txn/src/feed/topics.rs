@@ -1,0 +1,156 @@
+//! Opens, closes, appends to and reads the topics of the change feed.
+
+use bytes::Bytes;
+
+use crate::model::context::Moment;
+use crate::model::error::{Error, Result};
+use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, Topic, TopicState, header};
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::{self, Name};
+use crate::mutants::{Mutant, active};
+use crate::tx::Tx;
+
+impl Tx {
+    /// `None` if it was never opened, or is gone.
+    pub async fn topic(&self, topic: Topic) -> Result<Option<TopicState>> {
+        let record = self.get(&topic.name()).await;
+        record
+            .map(|record| TopicState::decode(&record).ok_or(Error::Damaged))
+            .transpose()
+    }
+
+    /// Opens a topic for a language. Its number is a new revision.
+    pub async fn new_topic(&self) -> Result<Topic> {
+        self.state().root.revision += 1;
+        let topic = Topic(self.last_revision());
+        self.open_topic(topic, topic.0).await?;
+        // No record has the next one either, so a reader can begin at it or after it.
+        self.state().root.revision += 1;
+        Ok(topic)
+    }
+
+    /// Turns the bucket's topic on after this revision, or renews it. See [`Call::Mark`].
+    pub(crate) async fn keep_feed(&self, kept_ms: u64, revision: u64) -> Result<()> {
+        if kept_ms == 0 {
+            return Ok(());
+        } else if !self.state().root.feed.is_on() {
+            self.open_topic(Topic::BUCKET, revision).await?;
+        }
+        // A reader that needs less takes nothing from one that needs more.
+        let until_ms = self.moment().time_ms.saturating_add(kept_ms);
+        let feed = &mut self.state().root.feed;
+        if until_ms >= feed.until_ms {
+            (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
+        }
+        Ok(())
+    }
+
+    /// The bucket's topic has all changes after this revision; `None` while it is off.
+    pub(crate) async fn feed_floor(&self) -> Result<Option<u64>> {
+        let topic = self.topic(Topic::BUCKET).await?;
+        // A rescue may have lost changes that a reader has seen.
+        let open = topic.filter(|topic| topic.closed_ms.is_none());
+        Ok(open.map(|topic| topic.floor.max(self.state().revision_min())))
+    }
+
+    /// It has all that is appended under later revisions than `floor`.
+    pub(crate) async fn open_topic(&self, topic: Topic, floor: u64) -> Result<()> {
+        let old = self.topic(topic).await?;
+        self.state().root.feed.topics += u64::from(old.is_none());
+        // A transaction that has its locks already may still append below the floor, and the sweep must find that.
+        let is_in_group = topic == Topic::BUCKET && self.state().scope.group().is_some();
+        let closed = if is_in_group { self.state().closed() } else { floor };
+        let swept = old.map_or(floor.min(closed), |old| old.swept);
+        let closed_ms = None;
+        self.put(
+            topic.name(),
+            TopicState {
+                floor,
+                swept,
+                closed_ms,
+            }
+            .encode(),
+        );
+        Ok(())
+    }
+
+    /// Its records stay for their time.
+    pub async fn close_topic(&self, topic: Topic) -> Result<()> {
+        if self.state().scope.granted().is_some() {
+            self.delete(names::topic_change(None, 0, topic.0));
+        } else if let Some(old) = self.topic(topic).await? {
+            let closed_ms = old.closed_ms.or(Some(self.moment().time_ms));
+            self.put(topic.name(), TopicState { closed_ms, ..old }.encode());
+        }
+        Ok(())
+    }
+
+    /// Adds a record to an open topic of a language, under a new revision. In a split bucket each group has its own
+    /// part of the topic, and the record goes to the one with this slot.
+    pub async fn append(&self, topic: Topic, slot: u16, payload: &[u8]) {
+        let is_in_group = self.state().scope.group().is_some();
+        if is_in_group && self.topic(topic).await == Ok(None) {
+            self.open_topic(topic, topic.0).await.expect("it has no record");
+        }
+        let Moment { time_ms, wall_ms, .. } = self.moment();
+        let state = &mut *self.state();
+        state.root.revision += 1;
+        if state.scope.granted().is_some() {
+            let name = names::topic_change(Some(slot), state.root.revision, topic.0);
+            return state.write(name, Some(Bytes::copy_from_slice(payload)));
+        }
+        let mut record = header(time_ms, wall_ms);
+        record.extend_from_slice(payload);
+        let name = topic.name_at(Position::after(state.root.revision - 1));
+        state.draft.write(name, Some(record.into()));
+    }
+
+    /// Does in a group what a transaction has done to a topic.
+    pub(crate) async fn change_topic(&self, name: &Name, payload: Option<Bytes>) {
+        let topic = name
+            .get(16..)
+            .and_then(<[u8]>::first_chunk)
+            .map(|bytes| Topic(u64::from_be_bytes(*bytes)));
+        match (
+            topic.filter(|topic| (1..=self.last_revision()).contains(&topic.0)),
+            payload,
+        ) {
+            (Some(topic), Some(payload)) => self.append(topic, names::slot_in(name), &payload).await,
+            // A topic whose record is damaged stays open.
+            (Some(topic), None) => drop(self.close_topic(topic).await),
+            (None, _) => {}
+        }
+    }
+
+    /// A page of a topic. The caller has checked the position against the floor.
+    pub async fn records(&self, topic: Topic, from: Position, records_max: u32) -> Result<Records> {
+        let mut end = Position::after(self.last_revision());
+        let range = topic.from(from, records_max.clamp(1, PAGE_RECORDS_MAX));
+        let page = if from < end {
+            self.scan(range).await
+        } else {
+            Default::default()
+        };
+        let (mut records, mut bytes, mut next) = (Vec::new(), 0, page.next);
+        for (name, value) in page.records {
+            if bytes >= PAGE_BYTES {
+                next = Some(name);
+                break;
+            }
+            bytes += name.len() + value.len();
+            records.push(Record::from_stored(&name, &value).ok_or(Error::Damaged)?);
+        }
+        // A transaction knows the group's revision as of its lock.
+        end = records
+            .last()
+            .map_or(end, |last| end.max(Position::after(last.position.revision)));
+        // A page may end at a name that no record has.
+        let rest = next.map(|name| Position::of(&name).ok_or(Error::Damaged)).transpose()?;
+        let rest = rest.filter(|_| !active(Mutant::FeedPageSkipsRest));
+        Ok(Records {
+            records,
+            next: rest.unwrap_or(end).max(from),
+            is_last: rest.is_none(),
+        })
+    }
+}

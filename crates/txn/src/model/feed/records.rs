@@ -1,0 +1,156 @@
+//! The records of the change feed: topics, positions within them, and how both are stored.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::codec::{Reader, put_number};
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
+
+/// ```text
+/// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | group's time | calendar | payload
+/// topic:   0 | 'G' | place 0 | topic (8)                               version | floor | swept | [when it was closed]
+/// ```
+const VERSION: u8 = 1;
+/// Wakes the readers. No [`Kind`](crate::Kind) has this number.
+pub(crate) const FEED_SIGNAL: Bytes = Bytes::from_static(&[0xfe]);
+/// How long the records of a language's topics are kept, in milliseconds.
+pub const TOPIC_KEPT_MS: u64 = 24 * 3_600_000;
+/// A page ends after so many bytes.
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Topic(pub u64);
+
+/// A place in a topic. Clients see only revisions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position {
+    pub revision: u64,
+    /// Tells apart the records of one revision.
+    pub part: u32,
+}
+
+/// One record of a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub position: Position,
+    /// The group's time of its job.
+    pub time_ms: u64,
+    /// The calendar of its job's leader.
+    pub wall_ms: u64,
+    pub payload: Bytes,
+}
+
+/// The records from a position on. It may be empty before the topic ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Records {
+    pub records: Vec<Record>,
+    pub next: Position,
+    /// Earlier jobs have written nothing from `next` on.
+    pub is_last: bool,
+}
+
+/// What is stored of a topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicState {
+    /// Records up to this revision may be missing.
+    pub floor: u64,
+    /// No record is left below this revision.
+    pub(crate) swept: u64,
+    /// Since this time of the group it takes no records. It goes when they would all be old.
+    pub(crate) closed_ms: Option<u64>,
+}
+
+impl Topic {
+    pub const BUCKET: Self = Self(0);
+
+    pub(crate) fn name(self) -> Name {
+        names::topic(self.0)
+    }
+
+    pub(crate) fn name_at(self, position: Position) -> Name {
+        names::feed_record(self.0, position.revision, position.part)
+    }
+
+    pub(crate) fn from(self, position: Position, records_max: u32) -> Range {
+        let end = self.name_at(Position::after(u64::MAX));
+        Range::forwards(self.name_at(position), end, records_max)
+    }
+}
+
+impl Position {
+    /// The bit of `part` that the records of a transaction of several groups have.
+    pub const OF_TRANSACTION: u32 = 1 << 31;
+
+    pub fn is_of_transaction(self) -> bool {
+        self.part & Self::OF_TRANSACTION != 0
+    }
+
+    /// Where all begins that has a higher revision.
+    pub fn after(revision: u64) -> Self {
+        Self {
+            revision: revision.saturating_add(1),
+            part: 0,
+        }
+    }
+
+    /// The lowest one above this.
+    pub fn next(self) -> Self {
+        let part = self.part.saturating_add(1);
+        Self { part, ..self }
+    }
+
+    pub(crate) fn of(name: &[u8]) -> Option<Self> {
+        let (revision, part) = names::split_feed_record(name)?;
+        Some(Self { revision, part })
+    }
+}
+
+impl Record {
+    /// Its name and value in a backup, which are those in the bucket.
+    pub fn stored(&self) -> (Name, Bytes) {
+        let mut out = header(self.time_ms, self.wall_ms);
+        out.extend_from_slice(&self.payload);
+        (Topic::BUCKET.name_at(self.position), out.into())
+    }
+
+    /// `None` if it is damaged, or of a later version.
+    pub fn from_stored(name: &[u8], value: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(value);
+        reader.byte().filter(|&version| version == VERSION)?;
+        Some(Self {
+            position: Position::of(name)?,
+            time_ms: reader.number()?,
+            wall_ms: reader.number()?,
+            payload: reader.rest(),
+        })
+    }
+}
+
+pub(crate) fn header(time_ms: u64, wall_ms: u64) -> Vec<u8> {
+    let mut out = Vec::with_capacity(256);
+    out.push(VERSION);
+    put_number(&mut out, time_ms);
+    put_number(&mut out, wall_ms);
+    out
+}
+
+impl TopicState {
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        put_number(&mut out, self.floor);
+        put_number(&mut out, self.swept);
+        self.closed_ms.into_iter().for_each(|ms| put_number(&mut out, ms));
+        out.into()
+    }
+
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        reader.byte().filter(|&version| version == VERSION)?;
+        Some(Self {
+            floor: reader.counter()?,
+            swept: reader.counter()?,
+            closed_ms: reader.number(),
+        })
+    }
+}

@@ -1,0 +1,58 @@
+//! The records of the [script cache](crate::scripts), and the form in which a script is sent between groups.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// A SHA-1 in hexadecimal.
+pub const SHA_BYTES: usize = 40;
+
+// The records:
+//
+// r               the revision of the last flush, in a split bucket
+// s sha           shelf, text
+// t shelf         how many texts were put on the shelf
+// t shelf place   sha          a ring: a new text takes the place of the oldest
+// u sha           a new `Script` among the writes of a transaction; no such record is ever stored
+pub(crate) const FLUSH: u8 = b'r';
+pub(crate) const TEXTS: u8 = b's';
+pub(crate) const SHELVES: u8 = b't';
+pub(crate) const NEW: u8 = b'u';
+
+/// Which command has stored a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Shelf {
+    Evaluated = 0,
+    Loaded = 1,
+}
+
+/// A script on its way to a group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Script {
+    pub sha: Bytes,
+    pub shelf: Shelf,
+    pub text: Bytes,
+    /// The last flush that its source had seen. A group that has seen a later one refuses it.
+    pub flushed: u64,
+}
+
+/// True for a record that may differ from group to group.
+pub(crate) fn is_cached(name: &[u8]) -> bool {
+    matches!(space_of(name), Some(TEXTS | SHELVES))
+}
+
+impl Script {
+    /// The new script in a write of a transaction.
+    pub(crate) fn in_write(name: &[u8], record: Option<&Bytes>) -> Option<Self> {
+        let record = record.filter(|_| space_of(name) == Some(NEW))?;
+        postcard::from_bytes(record).ok().filter(Self::is_sound)
+    }
+
+    pub(crate) fn is_sound(&self) -> bool {
+        self.sha.len() == SHA_BYTES
+    }
+}
+
+/// The space of a name that [`lasting`] has made.
+pub(crate) fn space_of(name: &[u8]) -> Option<u8> {
+    name.strip_prefix(b"\0\0L\0\0\0\0")?.first().copied()
+}

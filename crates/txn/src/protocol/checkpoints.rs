@@ -1,0 +1,37 @@
+//! The request and the reply by which all groups are brought to one revision for a watch.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::feed::calls::Checkpoint;
+use crate::model::limits::NUMBER_MAX;
+use crate::model::slots::SlotRange;
+
+/// What a group does before it tells its [`Standing`]. Repeating it does no harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Alignment {
+    /// See [`Call::Mark`].
+    pub kept_ms: u64,
+    pub revision_min: u64,
+    pub checkpoint: Option<Checkpoint>,
+}
+
+/// How far a group has come, or all groups together.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub slots: SlotRange,
+    pub revision: u64,
+    /// No further change will have this revision, or a lower one.
+    pub closed: u64,
+    /// No change so far has a higher revision.
+    pub changed: u64,
+    /// The feed has all changes after this revision; 0 while it is off.
+    pub floor: u64,
+    pub latest: Checkpoint,
+}
+
+impl Alignment {
+    pub(crate) fn is_sound(&self) -> bool {
+        let Checkpoint { since, start } = self.checkpoint.unwrap_or_default();
+        self.kept_ms.max(self.revision_min).max(since).max(start) < NUMBER_MAX
+    }
+}

@@ -1,0 +1,48 @@
+//! The changes that a transaction makes in one group.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::limits::{ITEM_BYTES, JobLimits, NUMBER_MAX};
+use crate::model::page::Write;
+use crate::model::transfer::are_shipped;
+
+/// The signal by which the last transaction of [reconciling](crate::coordinator::reconciling) is known. Nobody waits for it.
+pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Effects {
+    /// The transaction's last one.
+    pub revision: u64,
+    /// A group that has had fewer flushes deletes its keys first.
+    pub flushes: u64,
+    /// All groups have had a say in `flushes`.
+    pub is_of_bucket: bool,
+    /// A new value for the root, in the group's time.
+    pub expiry_held_until_ms: Option<u64>,
+    /// See [`Call::Mark`](crate::model::feed::calls::Call::Mark).
+    pub feed_kept_ms: u64,
+    /// Its date in the feed.
+    pub wall_ms: u64,
+    pub signals: Vec<Bytes>,
+    /// Expiries are in the group's time.
+    pub writes: Vec<Write>,
+}
+
+impl Effects {
+    pub(crate) fn is_sound(&self) -> bool {
+        let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
+        self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
+    }
+
+    /// What the writes count towards a job's limit.
+    pub(crate) fn bytes(&self) -> usize {
+        let weight = |(name, record): &Write| ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
+        self.writes.iter().map(weight).sum()
+    }
+
+    /// True if one entry of the log could not hold the writes twice, as it must while the feed is on.
+    pub(crate) fn is_large(&self) -> bool {
+        self.bytes() > JobLimits::LARGE.writes_bytes / 2
+    }
+}

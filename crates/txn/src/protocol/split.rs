@@ -1,0 +1,59 @@
+//! What a parent group sends to its child in a split: pieces of records, and at last its counters.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::model::limits::NUMBER_MAX;
+use crate::model::page::Write;
+use crate::model::root::Root;
+use crate::model::slots::SlotRange;
+use crate::protocol::fork::Fork;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Piece {
+    /// Of the parent's root.
+    pub flushes: u64,
+    /// The first so many writes are of names that no earlier piece had.
+    pub new: u32,
+    pub writes: Vec<Write>,
+    /// How many records have been written since they were copied; `None` while some have not been copied at all.
+    pub backlog: Option<u64>,
+}
+
+/// What a new group takes over beside the records.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Inheritance {
+    pub slots: SlotRange,
+    pub attempt: u64,
+    pub time_ms: u64,
+    pub feed_floor: Option<u64>,
+    pub root: Bytes,
+}
+
+/// The parent as of the entry that narrowed it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Handover {
+    pub inheritance: Inheritance,
+    pub fork: Fork,
+}
+
+/// What a group can give one that a rescue has left without its slots.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    pub inheritance: Inheritance,
+    /// The split that gave these slots away, if the group knows it.
+    pub fork: Option<Fork>,
+    /// False if it keeps none of these slots.
+    pub has_copy: bool,
+}
+
+impl Inheritance {
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
+        self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
+    }
+
+    pub(crate) fn root(&self) -> Root {
+        Root::decode(&self.root).expect("it was checked")
+    }
+}

@@ -1,0 +1,37 @@
+//! The positions at which the scans of the expiry sweep resume.
+
+use bytes::Bytes;
+
+use crate::model::limits::PAGE_RECORDS_MAX;
+use crate::model::names::Name;
+
+/// Each key costs a read, and clients wait meanwhile.
+pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
+
+/// Where the expiry sweep stands. A new leader begins at the start.
+#[derive(Clone, Default)]
+pub(crate) struct Progress {
+    /// The index of expiries has nothing below this time and key.
+    pub expiries_from: (u64, Bytes),
+    /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
+    pub expiries_added: u32,
+    pub answers_due_ms: u64,
+    pub answers_from: Bytes,
+    /// In a split bucket: no note lies below this name, and none at all if it is `None`.
+    pub notes_from: Option<Name>,
+    /// In a split bucket: the oldest flushed generation has nothing below this name.
+    pub flushed_from: Name,
+}
+
+impl Progress {
+    pub(crate) fn on_note(&mut self, name: &Name) {
+        self.notes_from = Some(self.notes_from.as_ref().map_or(name, |from| from.min(name)).clone());
+    }
+
+    pub(crate) fn on_expiry(&mut self, at_ms: u64) {
+        self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
+        if at_ms <= self.expiries_from.0 {
+            self.expiries_from = (at_ms, Bytes::new());
+        }
+    }
+}

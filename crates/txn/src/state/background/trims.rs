@@ -1,0 +1,58 @@
+//! What a leader remembers about sweeping trimmed elements: how much work is due, and which attempts have failed.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::model::names::Name;
+
+/// The work of a piece while few clients write. They wait meanwhile.
+pub(crate) const PIECE_WORK_MIN: usize = 2_000;
+/// The work of a piece under any load. What it writes stays well within the limit of a job.
+const PIECE_WORK_MAX: usize = 20_000;
+/// The most corrupt records that a leader remembers. One that it forgets costs another abort.
+const CORRUPT_MAX: usize = 1_024;
+/// The most notes of deleted keys that eviction can follow ahead of their turn.
+const LATEST_NOTES_MAX: usize = 32;
+
+/// What a leader remembers of trims. No abort takes it back.
+#[derive(Default)]
+pub(crate) struct Trims {
+    /// Of the jobs that have written since the last piece.
+    pub writers_work: usize,
+    /// By id: how many attempts in a row have not come to their end.
+    pub aborts: BTreeMap<u64, u8>,
+    /// The last attempt has not come to its end.
+    pub was_aborted: bool,
+    /// The records at which the store has failed an attempt, and always will.
+    pub corrupt: BTreeSet<Name>,
+    /// The names of the latest notes of deleted keys, which may wait behind those of trims. Some may be gone.
+    pub latest_notes: VecDeque<Name>,
+}
+
+impl Trims {
+    pub(crate) fn on_note_of_key(&mut self, name: &Name) {
+        if self.latest_notes.len() == LATEST_NOTES_MAX {
+            self.latest_notes.pop_front();
+        }
+        self.latest_notes.push_back(name.clone());
+    }
+
+    /// The running job is aborted at a corrupt record. The next attempt may pass over that, so the abort is forgiven.
+    pub(crate) fn on_corrupt(&mut self, name: Name) {
+        if self.corrupt.len() == CORRUPT_MAX {
+            self.corrupt.clear();
+        }
+        if self.was_aborted && self.corrupt.insert(name) {
+            self.aborts.clear();
+        }
+    }
+
+    /// How much work the next piece may do. It grows with that of the writers, to keep up with them.
+    pub(crate) fn take_work(&mut self) -> usize {
+        let writers_work = std::mem::take(&mut self.writers_work);
+        // On a slow disk, the last piece may have met the deadline of a job.
+        if std::mem::take(&mut self.was_aborted) {
+            return PIECE_WORK_MIN / 10;
+        }
+        writers_work.saturating_mul(2).clamp(PIECE_WORK_MIN, PIECE_WORK_MAX)
+    }
+}

@@ -1,0 +1,56 @@
+//! A parent's progress in copying slots to its child during a split.
+
+use std::collections::BTreeSet;
+
+use crate::model::context::Moment;
+use crate::model::copy_progress::Progress;
+use crate::model::names::Name;
+use crate::model::script_records;
+use crate::model::slots::SlotRange;
+use crate::model::transfer::length_of;
+use crate::protocol::split::Piece;
+
+/// The most records of one page of a piece. Clients wait while it is read, and while the child's members store it.
+pub(crate) const PAGE_RECORDS: u32 = 500;
+/// Longer records than this make a page shorter; see [`Moment::background_records_max`].
+const RECORD_BYTES: usize = 1 << 10;
+/// The most records of a piece that are read for the first time, and the most that were written after their copy.
+const NEW_MAX: usize = 8_000;
+
+pub(crate) struct Copy {
+    pub attempt: u64,
+    pub slots: SlotRange,
+    pub flushes: u64,
+    /// The records from this name on are yet to be read.
+    pub next: Option<Name>,
+    pub written: BTreeSet<Name>,
+    /// The writes to its slots since the last piece, also those ahead of `next`.
+    pub recent_writes: usize,
+    /// The size of the records below `next`.
+    pub bytes: u64,
+    pub progress: Progress,
+    /// The last piece and its number, for a call that is repeated.
+    pub last: (u64, Piece),
+}
+
+impl Copy {
+    /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
+    /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
+    /// of a fixed size.
+    pub(crate) fn take_records_wanted(&mut self, moment: &Moment) -> usize {
+        let last = &self.last.1.writes;
+        let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
+        let bearable = moment.background_records_max.map_or(usize::MAX, |records| {
+            records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
+        });
+        let page = bearable.clamp(1, PAGE_RECORDS as usize);
+        let pages = 1 + 2 * std::mem::take(&mut self.recent_writes) / page;
+        NEW_MAX.min(pages * page)
+    }
+
+    /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
+    pub(crate) fn is_complete(&self) -> bool {
+        let is_spared = |name: &Name| self.last.1.backlog == Some(0) && script_records::is_cached(name);
+        self.next.is_none() && self.written.iter().all(is_spared)
+    }
+}

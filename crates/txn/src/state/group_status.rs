@@ -1,0 +1,145 @@
+//! What a group has and serves, by its own record and the cluster's map. The record decides which slots the group has.
+//! The map follows it, and overrules it only after a rescue has lost log entries.
+
+use bytes::Bytes;
+
+use crate::model::names;
+use crate::model::slots::SlotRange;
+use crate::mutants::{Mutant, active};
+use crate::state::group::record::{Kept, UNALIGNED};
+use crate::state::group::{Group, Leftovers};
+use crate::state::leader::State;
+use crate::state::scope::Scope;
+
+impl State {
+    /// Does nothing if the calendar has been started, the leader's clock is far off, or some member could not read it.
+    pub(crate) fn start_steady_calendar(&mut self) {
+        let (moment, serves) = (self.moment, self.scope.group().is_some() && !self.awaits_slots());
+        if serves && moment.has_split_recovery && !moment.is_wall_unsound {
+            (self.root.calendar_shift_ms).get_or_insert(moment.wall_ms.wrapping_sub(moment.time_ms));
+        }
+    }
+
+    /// For requests, which run only in groups.
+    pub(crate) fn group(&mut self) -> &mut Group {
+        self.scope.group_mut().expect("the job runs in a group")
+    }
+
+    pub(crate) fn save_group(&mut self) {
+        let record = self.group().stored.encode();
+        self.draft.write(names::GROUP, Some(record));
+    }
+
+    #[inline]
+    pub(crate) fn is_newly_split(&self) -> bool {
+        self.moment.split.is_some() && matches!(self.scope, Scope::Whole)
+    }
+
+    /// Takes over what the cluster knows, before each job.
+    #[inline]
+    pub(crate) fn follow_map(&mut self) {
+        self.root.is_split = !matches!(self.scope, Scope::Whole);
+        let Some(split) = self.moment.split else { return };
+        self.root.salt = split.salt;
+        // A rescued group may have the only records of slots that have left. It keeps them until their groups serve.
+        let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
+        let is_rescued_leader = self.moment.revision_min > 0 && !self.moment.keeps_expired;
+        let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
+            return;
+        };
+        // It has lost a split, and may have been reconciled before the map showed the child.
+        let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
+        if is_late_child && !keeps_slots && self.moment.has_split_recovery {
+            group.stored.aligned_min = UNALIGNED;
+        }
+        if group.slots().is_empty() && split.slots.first == 0 {
+            group.stored.slots = SlotRange::ALL;
+        }
+        if group.slots().end > split.slots.end && !keeps_slots {
+            group.narrow(split.slots.end);
+        }
+    }
+
+    /// The slots that the cluster's map gives it; none while it is being split off.
+    pub(crate) fn mapped_slots(&self) -> SlotRange {
+        self.moment.split.map(|split| split.slots).unwrap_or_default()
+    }
+
+    /// True if a rescue has lost a split of this group, or the one that made it.
+    pub(crate) fn has_lost_split(&self) -> bool {
+        let (mapped, own) = (self.mapped_slots(), self.scope.group().map(Group::slots));
+        !mapped.is_empty() && own.is_some_and(|own| own.is_empty() || own.end > mapped.end)
+    }
+
+    #[inline]
+    pub(crate) fn awaits_slots(&self) -> bool {
+        self.scope.group().is_some_and(|group| group.slots().is_empty())
+    }
+
+    /// True if a rescue may have lost a flush, or a change of the shared records. The group must learn of that before
+    /// it takes writes, which a flush would delete.
+    #[inline]
+    pub(crate) fn is_unaligned(&self) -> bool {
+        let aligned_min = self.scope.group().map(|group| group.stored.aligned_min);
+        aligned_min.is_some_and(|aligned_min| aligned_min < self.moment.revision_min || aligned_min == UNALIGNED)
+    }
+
+    /// While a member runs release 0.3.0, a client's transaction over all slots aligns the group instead.
+    #[inline]
+    pub(crate) fn awaits_reconciling(&self) -> bool {
+        self.is_unaligned() && self.moment.has_split_recovery
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        !self.awaits_slots() && !self.is_unaligned()
+    }
+
+    /// The signal for a job that has met a lock.
+    pub(crate) fn await_slot(&mut self, slot: u16) -> Bytes {
+        self.group().locks.signal_of(slot)
+    }
+
+    /// The keys of the root, without those that have left.
+    pub(crate) fn own_keys(&self) -> u64 {
+        let left = self.scope.group().map(|group| group.stored.left_keys);
+        let left = left.filter(|(_, flushes)| *flushes == self.root.flushes);
+        let kept: u64 = self.unflushed_copies().map(|kept| kept.keys).sum();
+        self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys) + kept)
+    }
+
+    /// The copies that no flush has emptied.
+    pub(crate) fn unflushed_copies(&self) -> impl Iterator<Item = &Kept> {
+        let all = self
+            .scope
+            .group()
+            .into_iter()
+            .flat_map(|group| &group.stored.recovery.kept);
+        all.filter(|kept| kept.flushes == self.root.flushes)
+    }
+
+    /// How much of the root's size belongs to slots that have left. `None` while a leader deletes leftovers that it has
+    /// not released itself.
+    pub(crate) fn foreign_bytes(&self) -> Option<u64> {
+        let left_bytes = match self.scope.group().filter(|group| group.stored.has_leftovers) {
+            Some(group) => {
+                let Leftovers { bytes, flushes } = group.leftovers?;
+                if flushes == self.root.flushes { bytes } else { 0 }
+            }
+            None => 0,
+        };
+        Some(left_bytes + self.kept_bytes())
+    }
+
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        self.unflushed_copies().map(|kept| kept.bytes).sum()
+    }
+
+    /// The last revision that the group has closed.
+    pub(crate) fn closed(&mut self) -> u64 {
+        let locked = self.group().locks.floor();
+        if active(Mutant::ClosedIgnoresLocks) {
+            return self.root.revision;
+        }
+        self.root.revision.min(locked)
+    }
+}

@@ -1,0 +1,121 @@
+//! The write set: all that the running job has written, replied and signalled so far.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::model::events::{Deleted, KeyEvent};
+use crate::model::head::Head;
+use crate::model::job::Job;
+use crate::model::limits::ITEM_BYTES;
+use crate::model::names::Name;
+use crate::model::redirect::Obstacle;
+use crate::model::root::Root;
+use crate::state::job::feed_buffer::Fed;
+use crate::state::job::last_page::LastPage;
+use crate::state::job::writes::{Mark, Writes};
+
+/// What the running job has done so far.
+#[derive(Default)]
+pub(crate) struct Draft {
+    pub writes: Writes,
+    pub replies: Vec<u8>,
+    /// The caller's limit.
+    pub replies_bytes_max: usize,
+    pub signals: Vec<Bytes>,
+    pub published: Vec<(Bytes, Bytes)>,
+    /// The weight of `signals` and `published`.
+    pub told_bytes: usize,
+    pub events: Vec<KeyEvent>,
+    pub fed: Fed,
+    pub deleted: Deleted,
+    /// In a bucket with a size: the lengths of the records that it has found.
+    pub lengths: BTreeMap<Name, usize>,
+    pub is_out_of_room: bool,
+    /// The signals that the job waits for.
+    pub waits: Vec<Bytes>,
+    /// The keys that it has found expired.
+    pub expired: Vec<(Bytes, Traces)>,
+    /// The last two heads that came from the driver. An operation reads a head again when it writes it.
+    pub heads: [(Name, Option<Bytes>); 2],
+    pub last_page: LastPage,
+    /// Where an abort goes back to.
+    pub fallback: Option<Savepoint>,
+    /// The revision of the running operation, once it has needed one.
+    pub revision: Option<u64>,
+    pub may_write: bool,
+    /// The job is known not to have run before.
+    pub is_new: bool,
+    /// How many operations are running: 2 for one that a script calls.
+    pub depth: usize,
+    pub held_bytes: usize,
+    pub work: usize,
+    pub work_at_pause: usize,
+    /// The share of `work` that went into the sweep of trims.
+    pub trims_work: usize,
+    pub draws: u64,
+    /// In a split bucket: why it can't go on.
+    pub obstacle: Option<Obstacle>,
+    /// It is the group's own work, which minds slots and locks by itself.
+    pub is_unchecked: bool,
+    pub has_scanned_heads: bool,
+    /// See [`Done`](crate::Done).
+    pub is_provisional: bool,
+    pub wakes_all: bool,
+    /// Signals that stand for no key.
+    pub plain_signals: Vec<Bytes>,
+    pub jobs: Vec<Job>,
+}
+
+pub(crate) struct Savepoint {
+    pub mark: Mark,
+    pub root: Root,
+    pub replies_bytes: usize,
+    pub signals: usize,
+    pub published: usize,
+    pub told_bytes: usize,
+    pub expired: usize,
+    pub events: usize,
+    pub deleted: Deleted,
+}
+
+/// What belongs to a key outside its head.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Traces {
+    pub expiry_ms: Option<u64>,
+    pub id: Option<u64>,
+}
+
+impl Traces {
+    pub(crate) fn of(head: &Head) -> Self {
+        Self {
+            expiry_ms: head.expiry.map(|expiry| expiry.at_ms),
+            id: head.id,
+        }
+    }
+}
+
+impl Draft {
+    #[inline]
+    pub(crate) fn written_bytes(&self) -> usize {
+        (self.writes.bytes() << u8::from(self.fed.is_on)) + self.fed.bytes + self.told_bytes
+    }
+
+    pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {
+        self.work += cost(value.as_ref());
+        self.writes.put(name, value);
+    }
+
+    pub(crate) fn signal(&mut self, signal: Bytes) {
+        if self.signals.last() != Some(&signal) {
+            self.told_bytes += ITEM_BYTES + signal.len();
+            self.signals.push(signal);
+        }
+    }
+}
+
+/// The work of handling a record.
+#[inline]
+pub(crate) fn cost(record: Option<&Bytes>) -> usize {
+    1 + record.map_or(0, Bytes::len) / 4096
+}

@@ -1,0 +1,143 @@
+//! Writes and deletes heads, and keeps the key count, the expiry index and the sweep's notes consistent with them.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::model::events::{KeyChange, KeyEvent};
+use crate::model::head::Head;
+use crate::model::names::{self, Name};
+use crate::model::notes::{Note, Trim};
+use crate::state::job::write_set::Traces;
+use crate::state::leader::State;
+
+impl State {
+    #[inline]
+    pub(crate) fn note_event(&mut self, key: &[u8], change: KeyChange, has_new_expiry: bool) {
+        self.draft.deleted.expired += u32::from(change == KeyChange::Expired);
+        self.draft.deleted.evicted += u32::from(change == KeyChange::Evicted);
+        if self.moment.events != 0 {
+            let key = Bytes::copy_from_slice(key);
+            self.draft.events.push(KeyEvent {
+                key,
+                change,
+                has_new_expiry,
+            });
+        }
+    }
+
+    /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the jobs that wait
+    /// there would fail.
+    pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
+        let (mut signals, mut seen) = (std::mem::take(&mut self.draft.signals), BTreeSet::new());
+        signals.retain(|signal| {
+            let head = self
+                .draft
+                .writes
+                .get(&self.root.head_name(&signal[1..]))
+                .flatten()
+                .and_then(Head::decode);
+            head.is_some_and(|head| head.kind as u8 == signal[0]) && seen.insert(signal.clone())
+        });
+        signals
+    }
+
+    /// `None` deletes the head. The operation has mostly just read it, and then its name needs no allocation.
+    pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
+        let (name, last_read) = (self.root.head_name(key), &self.draft.heads[0].0);
+        let name = if name[..] == last_read[..] {
+            last_read.clone()
+        } else {
+            Bytes::copy_from_slice(&name)
+        };
+        self.write(name, record);
+    }
+
+    /// Writes a record, if the job may. Otherwise the job ends before its next reply.
+    #[inline]
+    pub(crate) fn write(&mut self, name: Name, record: Option<Bytes>) {
+        if self.root.is_split {
+            self.check_write(&name);
+        }
+        self.draft.write(name, record);
+    }
+
+    pub(crate) fn expire(&mut self, key: Bytes, traces: Traces) {
+        self.remove(&key, traces, KeyChange::Expired);
+        self.draft.expired.push((key, traces));
+    }
+
+    pub(crate) fn remove(&mut self, key: &[u8], traces: Traces, why: KeyChange) {
+        self.note_event(key, why, false);
+        let revision = self.revision();
+        self.deletions.note(self.root.class(key), revision);
+        self.root.keys = self.root.keys.saturating_sub(1);
+        self.write_head(key, None);
+        self.replace_traces(key, traces, Traces::default());
+    }
+
+    pub(crate) fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
+        self.replace_expiry(key, old.expiry_ms, new.expiry_ms);
+        if let Some(id) = old.id.filter(|_| old.id != new.id) {
+            self.discard(Some(id));
+        }
+    }
+
+    pub(crate) fn replace_expiry(&mut self, key: &[u8], old_ms: Option<u64>, new_ms: Option<u64>) {
+        let generation = self.root.generation();
+        if old_ms != new_ms {
+            if let Some(at_ms) = old_ms {
+                self.draft.write(names::expiry(generation, at_ms, key), None);
+            }
+            if let Some(at_ms) = new_ms {
+                self.draft
+                    .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
+                self.sweep.on_expiry(at_ms);
+            }
+        }
+    }
+
+    /// Begins a later generation, without keys.
+    pub(crate) fn flush_to(&mut self, flushes: u64, revision: u64) {
+        self.end_passing_locks();
+        self.deletions.any = self.deletions.any.max(revision);
+        self.backlog.flushed_keys += self.root.keys;
+        (self.root.flushes, self.root.keys) = (flushes, 0);
+        self.root.bytes = self.counts_bytes().then_some(0);
+    }
+
+    /// Leaves the records under an id to the expiry sweep, or those of the whole generation.
+    pub(crate) fn discard(&mut self, id: Option<u64>) {
+        let note = Note::new(self.root.generation(), id);
+        if !self.root.is_split {
+            let name = names::note(self.root.notes);
+            self.trims.on_note_of_key(&name);
+            self.draft.write(name, Some(note.encode()));
+            self.root.notes += 1;
+        } else if let Some(id) = id {
+            let name = names::note_at(self.root.revision, id);
+            self.trims.on_note_of_key(&name);
+            self.on_slotted_note(&name);
+            self.draft.write(name, Some(note.encode()));
+        }
+    }
+
+    /// Tells the sweep of a split bucket of a new note.
+    pub(crate) fn on_slotted_note(&mut self, name: &Name) {
+        self.sweep.on_note(name);
+        self.backlog.notes += 1;
+    }
+
+    pub(crate) fn note_trim(&mut self, trim: Trim) -> Name {
+        let name = if self.root.is_split {
+            let name = names::trim_note_at(self.root.revision, trim.id);
+            self.on_slotted_note(&name);
+            name
+        } else {
+            self.root.notes += 1;
+            names::note(self.root.notes - 1)
+        };
+        self.draft.write(name.clone(), Some(trim.encode()));
+        name
+    }
+}

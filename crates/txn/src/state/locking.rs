@@ -1,0 +1,86 @@
+//! The running job's use of its group's slot locks and of blocked clients' claims.
+
+use bytes::Bytes;
+
+use crate::model::context::Blocking;
+use crate::model::limits::KEY_BYTES_MAX;
+use crate::model::names;
+use crate::model::redirect::Obstacle;
+use crate::model::slots::{Slots, slot_of};
+use crate::mutants::{Mutant, active};
+use crate::protocol::locks::{Held, Mode, TxnId};
+use crate::protocol::turns::Rank;
+use crate::state::group::claims::Claim;
+use crate::state::group::locks::Lock;
+use crate::state::leader::State;
+
+/// A claim lapses after so many milliseconds, so that a group which is down holds up no client of another for long.
+/// That is longer than the locks of a silent node last.
+pub(crate) const CLAIM_MS: u64 = 3_000;
+/// A group takes no more claims than this. A client without one only risks its turn.
+const CLAIMS_MAX: usize = 4_096;
+/// The same for one key. Each waiter that runs goes through the claims, and the first ones hold up all later clients.
+const KEY_CLAIMS_MAX: usize = 256;
+
+impl State {
+    /// The running job's client claims a key. A claim that it has already is not extended.
+    pub(crate) fn claim(&mut self, rank: Rank, key: &[u8]) {
+        let (asker, until_ms) = (self.moment.asker, self.moment.time_ms + CLAIM_MS);
+        let claims = &mut self.group().locks.claims;
+        if key.len() > KEY_BYTES_MAX || claims.count >= CLAIMS_MAX {
+            return;
+        }
+        let of_key = (claims.by_key.entry((slot_of(key), Bytes::copy_from_slice(key)))).or_default();
+        if of_key.len() < KEY_CLAIMS_MAX && of_key.iter().all(|claim| claim.rank != rank) {
+            of_key.push(Claim { rank, asker, until_ms });
+            claims.count += 1;
+        }
+    }
+
+    pub(crate) fn end_claims(&mut self, rank: Rank) {
+        let group = self.scope.group_mut().expect("the job runs in a group");
+        (group.locks).end_claims(|claim| claim.rank == rank, &mut self.draft.plain_signals);
+    }
+
+    /// Keeps a blocking job within the group from writing the head of a key that an earlier client has claimed.
+    pub(crate) fn claim_against(&self, slot: u16, name: &[u8]) -> Option<Obstacle> {
+        let asker = self.moment.asker;
+        if asker.blocking == Blocking::No || !names::is_head(name) {
+            return None;
+        }
+        let claims = Some(&self.scope.group()?.locks.claims).filter(|claims| claims.count > 0)?;
+        let rank = Rank {
+            since_wall_ms: asker.since_wall_ms,
+            id: 0,
+        };
+        let ahead = claims.ahead_of(&Slots::from_iter([slot]), asker.since_us, rank);
+        (ahead.iter().any(|(_, key)| key[..] == name[8..])).then_some(Obstacle::Locked(slot))
+    }
+
+    /// The lock, if the group has had it without a break. Its coordinator has just been heard.
+    pub(crate) fn lock_of(&mut self, held: Held) -> Option<&mut Lock> {
+        let now_ms = self.moment.time_ms;
+        let lock = self.group().locks.held.get_mut(&held.txn)?;
+        lock.heard_ms = now_ms;
+        (lock.ticket == held.ticket || active(Mutant::TicketUnchecked)).then_some(lock)
+    }
+
+    pub(crate) fn unlock(&mut self, txn: TxnId) {
+        let group = self.scope.group_mut().expect("the job runs in a group");
+        group.locks.release(txn, &mut self.draft.plain_signals);
+    }
+
+    /// Their jobs begin again, since the records that they read are about to be deleted or moved.
+    pub(crate) fn end_passing_locks(&mut self) {
+        let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
+        let passing = held.filter(|(_, lock)| lock.mode == Mode::Passing);
+        for txn in Vec::from_iter(passing.map(|(txn, _)| *txn)) {
+            self.unlock(txn);
+        }
+    }
+
+    pub(crate) fn may_read(&mut self, held: Held) -> bool {
+        self.draft.is_provisional = true;
+        self.lock_of(held).is_some()
+    }
+}

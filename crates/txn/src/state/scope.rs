@@ -1,0 +1,72 @@
+//! Where a job runs: in an unsplit bucket, at the leader of one group, or at a transaction's coordinator.
+
+use crate::model::redirect::{Need, Obstacle};
+use crate::model::slots::SLOTS;
+use crate::mutants::{Mutant, active};
+use crate::protocol::locks::Mode;
+use crate::state::group::Group;
+use crate::state::held_locks::Granted;
+
+/// Where a database runs its jobs.
+#[derive(Default)]
+pub(crate) enum Scope {
+    /// In a whole bucket.
+    #[default]
+    Whole,
+    Group(Box<Group>),
+    /// At a coordinator, for one attempt of one job.
+    Transaction(Box<Granted>),
+}
+
+impl Scope {
+    #[inline]
+    pub(crate) fn granted(&self) -> Option<&Granted> {
+        let Self::Transaction(granted) = self else { return None };
+        Some(granted)
+    }
+
+    #[inline]
+    pub(crate) fn group(&self) -> Option<&Group> {
+        let Self::Group(group) = self else { return None };
+        Some(group)
+    }
+
+    #[inline]
+    pub(crate) fn group_mut(&mut self) -> Option<&mut Group> {
+        let Self::Group(group) = self else { return None };
+        Some(group)
+    }
+
+    pub(crate) fn obstacle_at(&self, slot: u16, mode: Mode) -> Option<Obstacle> {
+        let passes = active(match mode {
+            Mode::Exclusive => Mutant::WritePassesLock,
+            _ => Mutant::ReadPassesLock,
+        });
+        match self {
+            Self::Group(group) if group.slots().contains(slot) => {
+                (group.locks.bars(slot, mode) && !passes).then_some(Obstacle::Locked(slot))
+            }
+            Self::Transaction(granted) if granted.grant_of(slot).is_some() => None,
+            Self::Group(_) | Self::Transaction(_) => Some(Obstacle::Needs(Need::Slot(slot))),
+            Self::Whole => None,
+        }
+    }
+
+    pub(crate) fn has_bucket(&self, need: Need) -> bool {
+        match self {
+            Self::Whole => true,
+            Self::Group(group) => group.is_alone(),
+            Self::Transaction(granted) => granted.meets(need),
+        }
+    }
+
+    /// The first slot from `first` on that a walk can't go on in. `None` if a transaction lacks `first`.
+    pub(crate) fn readable_end(&self, first: u16) -> Option<u16> {
+        Some(match self {
+            Self::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),
+            Self::Group(group) => group.locks.first_barred(first, group.slots().end),
+            Self::Transaction(granted) => granted.grant_of(first)?.slots.around(first)?.end,
+            Self::Whole => SLOTS,
+        })
+    }
+}

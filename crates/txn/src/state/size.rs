@@ -1,0 +1,98 @@
+//! Keeps the size in the root up to date: each job adds the bytes that it writes, and subtracts those of the records
+//! that it replaces.
+
+use crate::model::names::{self, Name};
+use crate::model::page::Range;
+use crate::model::slots::SLOTS;
+use crate::model::transfer::is_copied;
+use crate::state::background::counts::Count;
+use crate::state::leader::State;
+use crate::state::scope::Scope;
+
+impl State {
+    #[inline]
+    pub(crate) fn has_size(&self) -> bool {
+        self.moment.size.bytes_max > 0
+    }
+
+    /// The bucket's limit. A group has the share of its slots.
+    pub(crate) fn bytes_max(&self) -> u64 {
+        let slots = self.scope.group().map_or(SLOTS, |group| group.slots().len());
+        (u128::from(self.moment.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
+    }
+
+    #[inline]
+    pub(crate) fn counts_bytes(&self) -> bool {
+        self.has_size() || matches!(self.scope, Scope::Group(_))
+    }
+
+    /// A record had this length before the job.
+    #[inline]
+    pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
+        if self.counts_bytes() {
+            self.draft.lengths.insert(name.clone(), length);
+        }
+    }
+
+    /// The start and the end of the names that may count.
+    pub(crate) fn counted(&self) -> (Name, Name) {
+        if self.root.is_split {
+            (
+                Name::from_static(b"\0\x01\0\0\0\0\0\0"),
+                Name::from_static(b"\xff\0\0\0\0\0\0\0"),
+            )
+        } else {
+            names::of_keys(self.root.generation())
+        }
+    }
+
+    /// What the job's writes add to the size, as far as their names are among these.
+    pub(crate) fn growth(&self, is_among: impl Fn(&Name) -> bool) -> i64 {
+        if self.draft.writes.bytes() == 0 {
+            return 0;
+        }
+        let (start, end) = self.counted();
+        let range = Range::forwards(start, end, 1);
+        let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
+        let writes = self.draft.writes.within(&range);
+        writes
+            .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
+            .map(|(name, record)| {
+                weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
+            })
+            .sum()
+    }
+
+    /// The job is over, and its writes count.
+    pub(crate) fn update_size(&mut self) {
+        self.update_size_of_copy();
+        let count = self.count.take();
+        if !self.counts_bytes() {
+            if self.draft.writes.bytes() > 0 {
+                self.root.bytes = None;
+            }
+        } else if let Some(bytes) = self.root.bytes {
+            self.root.bytes = Some(bytes.saturating_add_signed(self.growth(|_| true)));
+        } else if let Some(Count { from, bytes }) = count {
+            let bytes = bytes.saturating_add_signed(self.growth(|name| *name < from));
+            if from < self.counted().1 {
+                self.count = Some(Count { from, bytes });
+            } else {
+                self.root.bytes = Some(bytes);
+            }
+        }
+    }
+
+    /// Counts the writes of a job that is over, as far as the copy has passed their names.
+    #[inline]
+    pub(crate) fn update_size_of_copy(&mut self) {
+        let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return;
+        };
+        let is_passed = |name: &Name| copy.next.as_ref().is_none_or(|next| name < next);
+        let growth = self.growth(|name| is_passed(name) && is_copied(name, copy.slots, self.root.generation()));
+        if let Some(copy) = &mut self.group().copy {
+            copy.bytes = copy.bytes.saturating_add_signed(growth);
+        }
+    }
+}

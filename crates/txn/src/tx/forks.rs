@@ -1,0 +1,39 @@
+//! Reads the history of a bucket's splits.
+
+use bytes::Bytes;
+
+use crate::model::codec::decode;
+use crate::model::error::{Error, Result};
+use crate::model::names;
+use crate::model::slots::SLOTS;
+use crate::protocol::fork::Fork;
+use crate::tx::Tx;
+use crate::tx::walk::Walk;
+
+impl Tx {
+    /// The splits in which the group with this first slot took part, in order, or those of all groups. Each of those is
+    /// listed twice.
+    ///
+    /// With a slot, the job's topics are that group's from then on.
+    pub async fn forks(&self, first: Option<u16>) -> Result<Vec<Fork>> {
+        if !self.is_split() {
+            return Ok(Vec::new());
+        }
+        let end = first.map(|first| first + 1).filter(|end| *end < SLOTS);
+        let end = end.map_or_else(
+            || names::end_of(names::SPLITS),
+            |end| names::at_slot(names::SPLITS, end),
+        );
+        let (mut walk, mut forks) = (Walk::new(names::split(first.unwrap_or(0), 0), end, 64), Vec::new());
+        while let Some((_, record)) = walk.next(self).await {
+            forks.push(read(&record).ok_or(Error::Damaged)?);
+        }
+        // A transaction has the topics of its first group, and locks others too only after a rescue.
+        let is_first = first.is_none_or(|first| self.slots().contains(first));
+        is_first.then_some(forks).ok_or(Error::Unreadable)
+    }
+}
+
+fn read(record: &Bytes) -> Option<Fork> {
+    decode(record).filter(|fork: &Fork| fork.parent < fork.child && fork.child < SLOTS)
+}
