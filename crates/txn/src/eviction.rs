@@ -37,7 +37,7 @@ struct Victims {
 
 /// How an attempt to make room has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum EvictionOutcome {
     /// The bucket fits, or nothing more can go.
     Done,
     /// A job's work is done, and more is to do.
@@ -51,8 +51,8 @@ enum Progress {
 pub(crate) async fn make_room(tx: &Tx) -> bool {
     unchecked(tx, async {
         match evict_to_fit(tx).await {
-            Progress::BehindTrims => catch_up(tx).await,
-            progress => progress == Progress::Done,
+            EvictionOutcome::BehindTrims => catch_up(tx).await,
+            outcome => outcome == EvictionOutcome::Done,
         }
     })
     .await
@@ -60,7 +60,7 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
 
 /// The same for the sweep, which can wait for the room that trims will free.
 pub(crate) async fn make_room_in_background(tx: &Tx) -> bool {
-    unchecked(tx, async { evict_to_fit(tx).await == Progress::Done }).await
+    unchecked(tx, async { evict_to_fit(tx).await == EvictionOutcome::Done }).await
 }
 
 /// Runs an eviction, unless this job may evict nothing.
@@ -68,14 +68,14 @@ async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
     let was_unchecked = {
         let state = &mut *tx.state();
         // A transaction's groups have made room when they granted its locks.
-        let is_coordinated = state.scope.granted().is_some();
+        let is_coordinated = state.scope.held_locks().is_some();
         if is_coordinated || state.root.restored.is_loading() || state.awaits_slots() || state.has_lost_split() {
             return true;
         }
-        std::mem::replace(&mut state.draft.is_unchecked, true)
+        std::mem::replace(&mut state.write_set.is_unchecked, true)
     };
     let is_done = eviction.await;
-    tx.state().draft.is_unchecked = was_unchecked;
+    tx.state().write_set.is_unchecked = was_unchecked;
     is_done
 }
 
@@ -84,18 +84,18 @@ fn size_above_limit(tx: &Tx) -> Option<u64> {
     tx.size_bytes().filter(|bytes| *bytes > tx.state().bytes_max())
 }
 
-async fn evict_to_fit(tx: &Tx) -> Progress {
-    let eviction = tx.moment().size.eviction;
+async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
+    let eviction = tx.context().size.eviction;
     let bytes_max = tx.state().bytes_max();
-    let trims_work_max = tx.state().draft.trims_work + PIPELINE_WORK / 2;
+    let trims_work_max = tx.state().write_set.trims_work + PIPELINE_WORK / 2;
     while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if tx.should_yield() {
-            tx.state().draft.is_out_of_room = eviction == Eviction::Never;
-            return Progress::Unfinished;
+            tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
+            return EvictionOutcome::Unfinished;
         }
         // The sweep of a sorted set frees so little at a time that large writes would outrun it.
-        let is_sweep_slow = tx.state().draft.trims_work >= trims_work_max;
+        let is_sweep_slow = tx.state().write_set.trims_work >= trims_work_max;
         // The elements of deleted keys and trimmed ones count until they are swept.
         if has_notes(tx) && !is_sweep_slow {
             if follow_notes_now(tx).await {
@@ -103,7 +103,7 @@ async fn evict_to_fit(tx: &Tx) -> Progress {
             }
             // A transaction has locked the next note's slot, perhaps for a whole outage.
             if bytes - bytes_max <= bytes_max / 10 {
-                tx.state().draft.is_out_of_room = eviction == Eviction::Never;
+                tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
                 break;
             }
         }
@@ -116,30 +116,30 @@ async fn evict_to_fit(tx: &Tx) -> Progress {
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
             if is_sweep_slow {
-                return Progress::BehindTrims;
+                return EvictionOutcome::BehindTrims;
             }
-            tx.state().draft.is_out_of_room = !victims.are_more_to_come;
+            tx.state().write_set.is_out_of_room = !victims.are_more_to_come;
             break;
         }
     }
-    Progress::Done
+    EvictionOutcome::Done
 }
 
 /// Keeps a writer from outrunning the sweep of trims. It sweeps for longer than a job usually may. If that frees too
 /// little, it evicts collections, and deletes their elements ahead of what was trimmed.
 async fn catch_up(tx: &Tx) -> bool {
     let has_spent = |(work, bytes): (usize, usize)| {
-        let draft = &tx.state().draft;
-        draft.work >= work || draft.written_bytes() >= bytes
+        let write_set = &tx.state().write_set;
+        write_set.work >= work || write_set.written_bytes() >= bytes
     };
     while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
         tx.settle();
     }
-    let (eviction, bytes_max) = (tx.moment().size.eviction, tx.state().bytes_max());
+    let (eviction, bytes_max) = (tx.context().size.eviction, tx.state().bytes_max());
     while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if has_spent(CATCH_UP_BUDGET) {
-            tx.state().draft.is_out_of_room = eviction == Eviction::Never;
+            tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
             return false;
         } else if follow_latest_note(tx).await {
             continue;
@@ -148,7 +148,7 @@ async fn catch_up(tx: &Tx) -> bool {
         let victims = victims(tx, eviction, bytes).await;
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
-            tx.state().draft.is_out_of_room = !victims.are_more_to_come;
+            tx.state().write_set.is_out_of_room = !victims.are_more_to_come;
             break;
         }
     }
@@ -251,7 +251,7 @@ async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
             continue;
         };
         let key = name.slice_ref(key);
-        if taken == 0 && !victims.are_more_to_come && tx.state().draft.expired.is_empty() {
+        if taken == 0 && !victims.are_more_to_come && tx.state().write_set.expired.is_empty() {
             // The next look need not pass over the names that evictions have deleted, or whose slots have left.
             tx.state().sweep.expiries_from = (at_ms, key.clone());
         }

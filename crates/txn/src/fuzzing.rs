@@ -16,10 +16,10 @@ use crate::model::step::Ending;
 use crate::protocol::checkpoints::Alignment;
 use crate::protocol::effects::Effects;
 use crate::protocol::fork::Fork;
-use crate::protocol::locks::{Held, Mode, Wanted};
+use crate::protocol::locks::{LockHandle, LockMode, LockRequest};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::protocol::split::{Handover, Piece};
-use crate::protocol::turns::{Place, Rank};
+use crate::protocol::split::{Piece, SplitHandover};
+use crate::protocol::turns::{QueuePosition, Rank};
 
 pub(crate) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());
@@ -38,7 +38,7 @@ pub(crate) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
 }
 
 /// One of each kind, in an order that makes sense.
-fn samples(held: Held) -> Vec<Request> {
+fn samples(held: LockHandle) -> Vec<Request> {
     let head = Bytes::copy_from_slice(&names::head(1, names::place_in(9_000, 5), b"key"));
     let (txn, writes) = (held.txn, vec![(head.clone(), Some(Bytes::from_static(b"\0\x07value")))]);
     let effects = Effects {
@@ -51,9 +51,9 @@ fn samples(held: Held) -> Vec<Request> {
         first: 8_192,
         ..SlotRange::ALL
     };
-    let wanted = Wanted {
+    let wanted = LockRequest {
         txn,
-        mode: Mode::Exclusive,
+        mode: LockMode::Exclusive,
         slots: upper.into(),
         age_ms: 0,
         round: 0,
@@ -69,7 +69,7 @@ fn samples(held: Held) -> Vec<Request> {
     let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
         unreachable!("a group with slots makes an offer");
     };
-    let handover = Handover {
+    let handover = SplitHandover {
         inheritance: offer.inheritance.clone(),
         fork: Fork {
             parent: 0,
@@ -80,14 +80,14 @@ fn samples(held: Held) -> Vec<Request> {
         },
     };
     let sha = Bytes::from_static(&[b'a'; SHA_BYTES]);
-    let place = Place {
+    let position = QueuePosition {
         rank: Rank::default(),
         signals: vec!["\x02key".into()],
     };
     #[rustfmt::skip]
     let all = vec![
         Request::Lock(wanted.clone(), Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
-        Request::Prepare { held, home: 3, effects: effects.clone() },
+        Request::Prepare { held, primary: 3, effects: effects.clone() },
         Request::Decide { held, others: vec![4], effects: Effects { writes: of_topics, ..effects } },
         Request::Peek(head.clone()),
         Request::End { txn, is_committed: true },
@@ -121,10 +121,10 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Reread { slots: upper, from: Bytes::new() },
         Request::Resume { offer, is_copied: true },
         Request::Release(upper.first),
-        Request::AwaitTurn(held, place.clone()),
+        Request::AwaitTurn(held, position.clone()),
         Request::IsAligned,
         Request::Shared { held, from: names::STAMP, bytes: 100 },
-        Request::LockInTurn { wanted, reads: Reads::default(), place, queues: true },
+        Request::LockInTurn { wanted, reads: Reads::default(), position, queues: true },
         Request::Leave(Rank::default()),
     ];
     all
@@ -134,7 +134,7 @@ fn samples(held: Held) -> Vec<Request> {
 pub fn take_untrusted(bytes: &[u8]) {
     drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
     for slots in [SlotRange::ALL, SlotRange::default()] {
-        let (mut group, mut held) = (group(slots), Held::default());
+        let (mut group, mut held) = (group(slots), LockHandle::default());
         let mut raw = JobWriter::new(GROUP_LANGUAGE);
         raw.out().extend_from_slice(bytes);
         reply_to(&raw.finish(), &mut group);
@@ -166,7 +166,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::state::group::prepared::Entry;
+    use crate::state::group::prepared::TxnRecord;
 
     proptest! {
         #[test]
@@ -176,16 +176,16 @@ mod tests {
     }
 
     #[test]
-    fn the_ledger_has_these_bytes_for_ever() {
-        let all = samples(Held { txn: 1, ticket: 2 });
-        let (Request::Lock(wanted, _), Request::Prepare { held, home, effects }) = (all[0].clone(), all[1].clone())
+    fn transaction_records_have_these_bytes_for_ever() {
+        let all = samples(LockHandle { txn: 1, ticket: 2 });
+        let (Request::Lock(wanted, _), Request::Prepare { held, primary, effects }) = (all[0].clone(), all[1].clone())
         else {
             panic!("they come first");
         };
         let (slots, floor) = (wanted.slots, 6);
-        let prepared = Entry::Prepared {
+        let prepared = TxnRecord::Prepared {
             held,
-            home,
+            primary,
             slots,
             floor,
             effects,
@@ -194,7 +194,7 @@ mod tests {
                       \x0b\0\x01H\x8c\xa0\0\0\x05key\x01\x07\0\x07value";
         assert_eq!(prepared.encode(), bytes[..]);
         assert_eq!(
-            Entry::Decided {
+            TxnRecord::Decided {
                 txn: 1,
                 others: vec![4, 5]
             }

@@ -6,12 +6,22 @@
 //! so they are routed, repeated, ordered and committed like all others. No clock decides an order or an outcome.
 
 pub use crate::coordinator::routing::map::{GroupJob, Map, Needs, Route};
-pub use crate::coordinator::task::{Outgoing, Report, Routine};
+pub use crate::coordinator::task::{CoordinatorTask, Outgoing, Report};
 pub use crate::fuzzing::take_untrusted;
-pub use crate::model::access_plan::Plan;
+pub use crate::model::access_plan::AccessPlan;
 pub use crate::model::job::GROUP_LANGUAGE;
 pub use crate::model::redirect::{Need, Redirect};
 pub use crate::protocol::fork::Fork;
 pub use crate::protocol::locks::GroupNumber;
 pub use crate::state::group::record::slots_in;
-pub use crate::state::group::recovery_action::Errand;
+pub use crate::state::group::recovery_action::RecoveryAction;
+
+#[doc(hidden)]
+#[deprecated = "use `AccessPlan`"]
+pub use self::AccessPlan as Plan;
+#[doc(hidden)]
+#[deprecated = "use `CoordinatorTask`"]
+pub use self::CoordinatorTask as Routine;
+#[doc(hidden)]
+#[deprecated = "use `RecoveryAction`"]
+pub use self::RecoveryAction as Errand;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::model::access_plan::Plan;
+use crate::model::access_plan::AccessPlan;
 use crate::model::error::{Error, Result};
 use crate::model::job::{Job, LanguageId};
 use crate::model::names::Name;
@@ -63,8 +63,8 @@ pub trait Language: 'static {
 
     /// For a split bucket: finds what a job will touch. It may get records that lie in all groups, and sees the node's
     /// copies of them, which may be old. Only speed depends on the plan.
-    fn plan(self: Rc<Self>, _tx: Rc<Tx>, _job: &Job) -> impl Future<Output = Plan> {
-        std::future::ready(Plan::default())
+    fn plan(self: Rc<Self>, _tx: Rc<Tx>, _job: &Job) -> impl Future<Output = AccessPlan> {
+        std::future::ready(AccessPlan::default())
     }
 
     /// Hears of the records that a job has written, for its sweep; true if that should run at once. `are_adopted` if

@@ -21,6 +21,7 @@ pub mod kv;
 mod language;
 mod model;
 pub mod mutants;
+mod old_paths;
 mod participant;
 mod protocol;
 pub mod scripts;
@@ -34,8 +35,8 @@ pub use database::languages::Languages;
 pub use database::memory::Memory;
 pub use language::Language;
 pub use model::answers::CallId;
-pub use model::context::{Asker, Blocking, Moment, Split};
-pub use model::copy_progress::Progress;
+pub use model::context::{Asker, Blocking, JobContext, Split};
+pub use model::copy_progress::CopyProgress;
 pub use model::error::{Error, Result};
 pub use model::events::{Deleted, KeyChange, KeyEvent};
 pub use model::head::{Expiry, Head, Kind};
@@ -53,3 +54,6 @@ pub use tx::Tx;
 pub use tx::heads::Heads;
 pub use tx::steady_calendar::SteadyDate;
 pub use tx::walk::Walk;
+
+#[allow(deprecated, reason = "these are the deprecated names")]
+pub use self::old_paths::*;

@@ -33,7 +33,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     }
     if tx.is_coordinated() && has_cache_per_group(tx) {
         let name = lasting(NEW, sha);
-        let new = Script::in_write(&name, tx.state().draft.writes.get(&name).flatten());
+        let new = Script::in_write(&name, tx.state().write_set.writes.get(&name).flatten());
         if new.is_some() || has_flushed(tx) {
             return new.map(|script| (script.shelf, script.text));
         }
@@ -72,7 +72,7 @@ pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<
         flushed: last_flush(tx).await,
     };
     let record = postcard::to_allocvec(&script).expect("it has no map");
-    tx.state().draft.write(lasting(NEW, sha), Some(record.into()));
+    tx.state().write_set.write(lasting(NEW, sha), Some(record.into()));
     Ok(())
 }
 
@@ -84,10 +84,10 @@ pub async fn flush(tx: &Tx) {
     if !tx.is_coordinated() || !has_cache_per_group(tx) {
         return clear(tx).await;
     }
-    let (start, draft) = (lasting(NEW, b""), &mut tx.state().draft);
+    let (start, write_set) = (lasting(NEW, b""), &mut tx.state().write_set);
     let range = Range::forwards(start.clone(), names::end_of(&start), PAGE_RECORDS_MAX);
-    for name in Vec::from_iter(draft.writes.within(&range).map(|(name, _)| name.clone())) {
-        draft.write(name, None);
+    for name in Vec::from_iter(write_set.writes.within(&range).map(|(name, _)| name.clone())) {
+        write_set.write(name, None);
     }
 }
 
@@ -131,12 +131,12 @@ impl Script {
 
 /// Release 0.3.0 expects the same records in all groups, so until it is gone a new script locks all slots.
 fn has_cache_per_group(tx: &Tx) -> bool {
-    tx.is_split() && tx.moment().has_split_recovery
+    tx.is_split() && tx.context().has_split_recovery
 }
 
 /// True if this job has flushed the cache.
 fn has_flushed(tx: &Tx) -> bool {
-    tx.state().draft.writes.get(&lasting(FLUSH, b"")).is_some()
+    tx.state().write_set.writes.get(&lasting(FLUSH, b"")).is_some()
 }
 
 async fn last_flush(tx: &Tx) -> u64 {

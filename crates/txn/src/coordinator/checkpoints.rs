@@ -9,7 +9,7 @@ use crate::model::feed::calls::{Checkpoint, Opening, Refusal};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
-use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::{Reply, Request};
 
 /// The pause while a writer's lock keeps a revision open, in milliseconds. It doubles up to the next one.
@@ -17,14 +17,14 @@ const LOCKED_MS: u64 = 2;
 /// The pause after a group has not served, so that the others are not asked in a loop.
 const UNSERVED_MS: u64 = 200;
 
-pub(crate) enum Setback {
+pub(crate) enum AlignError {
     /// Another attempt may succeed.
     Again,
     Refused(Refusal),
 }
 
 /// See [`Call::Open`](crate::model::feed::calls::Call::Open).
-pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, Setback> {
+pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, AlignError> {
     let keep = Alignment {
         kept_ms,
         ..Alignment::default()
@@ -45,15 +45,15 @@ pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, Setback> 
 }
 
 /// See [`Call::Rewind`](crate::model::feed::calls::Call::Rewind).
-pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, Setback> {
+pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, AlignError> {
     match link.call(link.map().group_of(0), &Request::Rewind(revision)).await {
         Some(Reply::Checkpoint(checkpoint)) if checkpoint.since <= revision => Ok(checkpoint),
-        other => Err(setback(link, other).await),
+        other => Err(failure(link, other).await),
     }
 }
 
 /// Makes a checkpoint, unless another node has just begun one. If it fails, the group asks again.
-pub(crate) async fn in_turn(link: &Link) -> Result<(), Setback> {
+pub(crate) async fn in_turn(link: &Link) -> Result<(), AlignError> {
     if link.call(link.map().group_of(0), &Request::Turn).await == Some(Reply::Done) {
         let all = close(link, ask(link, Alignment::default()).await?).await?;
         checkpoint(link, all).await?;
@@ -62,7 +62,7 @@ pub(crate) async fn in_turn(link: &Link) -> Result<(), Setback> {
 }
 
 /// Sees to it that a watch from a revision that is handed out next shows no change that is already over.
-pub(crate) async fn cover_all(link: &Link) -> Result<(), Setback> {
+pub(crate) async fn cover_all(link: &Link) -> Result<(), AlignError> {
     let mut all = close(link, ask(link, Alignment::default()).await?).await?;
     if all.extended().is_none() {
         all = checkpoint(link, all).await?;
@@ -74,7 +74,7 @@ pub(crate) async fn cover_all(link: &Link) -> Result<(), Setback> {
     Ok(())
 }
 
-impl Standing {
+impl GroupRevisions {
     /// The latest checkpoint with a later start, if nothing has changed since its own.
     fn extended(&self) -> Option<Checkpoint> {
         (self.changed <= self.latest.start).then_some(Checkpoint {
@@ -84,7 +84,7 @@ impl Standing {
     }
 }
 
-async fn checkpoint(link: &Link, all: Standing) -> Result<Standing, Setback> {
+async fn checkpoint(link: &Link, all: GroupRevisions) -> Result<GroupRevisions, AlignError> {
     let checkpoint = match all.extended() {
         Some(extended) => extended,
         None => {
@@ -110,7 +110,7 @@ async fn checkpoint(link: &Link, all: Standing) -> Result<Standing, Setback> {
 }
 
 /// Goes on until all groups have closed the highest revision that one of them had.
-async fn close(link: &Link, mut all: Standing) -> Result<Standing, Setback> {
+async fn close(link: &Link, mut all: GroupRevisions) -> Result<GroupRevisions, AlignError> {
     let rise = Alignment {
         revision_min: all.revision,
         ..Alignment::default()
@@ -118,7 +118,7 @@ async fn close(link: &Link, mut all: Standing) -> Result<Standing, Setback> {
     let mut pause_ms = 0;
     while all.closed < rise.revision_min {
         if link.is_cancelled() {
-            return Err(Setback::Again);
+            return Err(AlignError::Again);
         }
         link.sleep(pause_ms).await;
         pause_ms = (2 * pause_ms).clamp(LOCKED_MS, UNSERVED_MS);
@@ -127,10 +127,10 @@ async fn close(link: &Link, mut all: Standing) -> Result<Standing, Setback> {
     Ok(all)
 }
 
-async fn ask(link: &Link, alignment: Alignment) -> Result<Standing, Setback> {
+async fn ask(link: &Link, alignment: Alignment) -> Result<GroupRevisions, AlignError> {
     let groups = Vec::from_iter(link.map().ranges());
     let replies = link.call_all(groups.iter().map(|(group, _)| (*group, Request::Align(alignment))));
-    let mut all = Standing {
+    let mut all = GroupRevisions {
         slots: SlotRange::ALL,
         revision: 0,
         closed: u64::MAX,
@@ -140,11 +140,11 @@ async fn ask(link: &Link, alignment: Alignment) -> Result<Standing, Setback> {
     };
     for ((group, mapped), reply) in groups.iter().zip(replies.await) {
         match reply {
-            Some(Reply::Standing(own)) if own.slots != *mapped => {
+            Some(Reply::Revisions(own)) if own.slots != *mapped => {
                 link.on_moved(*group, own.slots.end).await;
-                return Err(Setback::Again);
+                return Err(AlignError::Again);
             }
-            Some(Reply::Standing(own)) if own.revision < NUMBER_MAX => {
+            Some(Reply::Revisions(own)) if own.revision < NUMBER_MAX => {
                 all.revision = all.revision.max(own.revision);
                 all.closed = all.closed.min(own.closed);
                 all.changed = all.changed.max(own.changed);
@@ -153,16 +153,16 @@ async fn ask(link: &Link, alignment: Alignment) -> Result<Standing, Setback> {
                     all.latest = own.latest;
                 }
             }
-            other => return Err(setback(link, other).await),
+            other => return Err(failure(link, other).await),
         }
     }
     Ok(all)
 }
 
-async fn setback(link: &Link, reply: Option<Reply>) -> Setback {
+async fn failure(link: &Link, reply: Option<Reply>) -> AlignError {
     if let Some(Reply::Refused(refusal)) = reply {
-        return Setback::Refused(refusal);
+        return AlignError::Refused(refusal);
     }
     link.sleep(UNSERVED_MS).await;
-    Setback::Again
+    AlignError::Again
 }

@@ -7,25 +7,25 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::coordinator::checkpoints::{self, Setback};
-use crate::coordinator::commit::{Coordinator, Verdict};
+use crate::coordinator::checkpoints::{self, AlignError};
+use crate::coordinator::commit::{CommitOutcome, Coordinator};
 use crate::coordinator::routing::map::Map;
-use crate::coordinator::task::{Link, Report, Routine, TIMEOUT_MS};
+use crate::coordinator::task::{CoordinatorTask, Link, Report, TIMEOUT_MS};
 use crate::model::codec::put_number;
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::feed::calls::{Call, Mark, Opening, Refusal, encode_page};
 use crate::model::feed::entries::{continued, writes_in};
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
 use crate::model::limits::NUMBER_MAX;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::transfer::{are_shipped, is_shipped};
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// The pause before a group is asked again, in milliseconds.
 const AGAIN_MS: u64 = 5;
@@ -36,10 +36,10 @@ const GATHER_MS_MAX: u64 = 100;
 /// `Ok(None)`: it is to be tried again.
 type Attempt = Result<Option<Vec<u8>>, Refusal>;
 
-impl Routine {
+impl CoordinatorTask {
     /// Runs a job in the feed's language, which may wait for `wait_ms`. `since_ms` is as for [`Self::transaction`].
-    pub fn feed(map: Rc<Map>, moment: Moment, job: Job, since_ms: Option<u64>, wait_ms: u64) -> Self {
-        Self::new(map, moment, async move |link| {
+    pub fn feed(map: Rc<Map>, context: JobContext, job: Job, since_ms: Option<u64>, wait_ms: u64) -> Self {
+        Self::new(map, context, async move |link| {
             let mut coordinator = Coordinator::new(link.clone(), since_ms);
             let waits_until_ms = link.now_ms().saturating_add(wait_ms);
             while !link.is_cancelled() {
@@ -48,7 +48,7 @@ impl Routine {
                     Some(Call::Open { kept_ms }) => open(&mut coordinator, kept_ms).await,
                     Some(Call::Rewind(revision)) => match checkpoints::rewind(&link, revision).await {
                         Ok(checkpoint) => encoded(|out| checkpoint.encode(out)),
-                        Err(setback) => after_setback(setback),
+                        Err(failure) => after_failure(failure),
                     },
                     Some(Call::Checkpoint) => {
                         _ = checkpoints::in_turn(&link).await;
@@ -80,56 +80,56 @@ fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Attempt {
     Ok(Some(out))
 }
 
-fn after_setback(setback: Setback) -> Attempt {
-    match setback {
-        Setback::Again => Ok(None),
-        Setback::Refused(refusal) => Err(refusal),
+fn after_failure(failure: AlignError) -> Attempt {
+    match failure {
+        AlignError::Again => Ok(None),
+        AlignError::Refused(refusal) => Err(refusal),
     }
 }
 
 async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     let link = coordinator.link.clone();
-    let has_checkpoints = link.shared().moment.has_split_recovery;
+    let has_checkpoints = link.state().context.has_split_recovery;
     let opening = if has_checkpoints {
         checkpoints::open(&link, kept_ms).await
     } else {
-        let granted = cut(coordinator, kept_ms).await.ok_or(Setback::Again);
-        granted.map(|granted| Opening::at(granted.root(0).revision))
+        let locks = cut(coordinator, kept_ms).await.ok_or(AlignError::Again);
+        locks.map(|locks| Opening::at(locks.root(0).revision))
     };
-    opening.map_or_else(after_setback, |opening| encoded(|out| opening.encode(out)))
+    opening.map_or_else(after_failure, |opening| encoded(|out| opening.encode(out)))
 }
 
 /// Commits a transaction over all slots, which keeps the feed on.
-async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<Granted> {
+async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
     let (all, reads) = (SlotRange::ALL.into(), Reads::default());
-    let granted = coordinator.lock(&all, Mode::Exclusive, &reads).await?;
-    if coordinator.yields_to_reconciling(&granted).await {
+    let locks = coordinator.lock(&all, LockMode::Exclusive, &reads).await?;
+    if coordinator.yields_to_reconciling(&locks).await {
         return None;
     }
-    let mut effects = granted.effects(&granted.root(0), Vec::new(), Vec::new());
+    let mut effects = locks.effects(&locks.root(0), Vec::new(), Vec::new());
     effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
-    let is_committed = coordinator.commit(&granted, effects).await == Verdict::Committed;
+    let is_committed = coordinator.commit(&locks, effects).await == CommitOutcome::Committed;
     // A read that follows must find the feed on.
-    (is_committed && coordinator.finish(&granted).await).then_some(granted)
+    (is_committed && coordinator.finish(&locks).await).then_some(locks)
 }
 
 async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    let Some(granted) = cut(coordinator, kept_ms).await else {
+    let Some(locks) = cut(coordinator, kept_ms).await else {
         return Ok(None);
     };
-    let (root, wall_ms) = (granted.root(0), granted.wall_ms);
-    let lowest = granted.grants.iter().map(|(_, grant)| grant.revision).min();
+    let (root, wall_ms) = (locks.root(0), locks.wall_ms);
+    let lowest = locks.grants.iter().map(|(_, grant)| grant.revision).min();
     let mark = Mark {
         revision: lowest
             .filter(|_| active(Mutant::MarkWithoutLocks))
             .unwrap_or(root.revision),
-        time_ms: granted.time_ms(),
+        time_ms: locks.time_ms(),
         wall_ms,
         root: root.encode(),
     };
     encoded(|out| {
         mark.encode(out);
-        for (_, grant) in &granted.grants {
+        for (_, grant) in &locks.grants {
             put_number(out, grant.slots.bounds().first.into());
             put_number(out, grant.time_ms);
         }
@@ -270,7 +270,7 @@ async fn load(link: &Link, stage: u64, writes: &Bytes) -> Attempt {
         return Ok(None);
     }
     let share = |(group, slots): (_, SlotRange)| {
-        let is_own = |name: &Name| !matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
+        let is_own = |name: &Name| !matches!(names::owner_of(name), Owner::Slot(slot) if !slots.contains(slot));
         let writes = Vec::from_iter(writes.iter().filter(|(name, _)| is_own(name)).cloned());
         (!writes.is_empty()).then_some((group, Request::Load { stage, writes }))
     };

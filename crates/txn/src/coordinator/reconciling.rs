@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::coordinator::commit::{Coordinator, Verdict};
+use crate::coordinator::commit::{CommitOutcome, Coordinator};
 use crate::coordinator::task::{Link, TIMEOUT_MS};
 use crate::database::languages::Languages;
 use crate::model::names::{self, Name};
@@ -17,22 +17,22 @@ use crate::model::slots::SlotRange;
 use crate::model::transfer::is_shared;
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::{Effects, RECONCILED};
-use crate::protocol::locks::{GroupNumber, LAPSE_MS, Mode};
+use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request, SHARED_PAGE_BYTES_MAX};
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// After so many failures in a row the errand ends, and the group has it again.
 const FAILURES_MAX: usize = 20;
 /// The pages of all groups together have about so many bytes at most.
 const PAGES_BYTES_MAX: usize = 16 << 20;
 
-pub(crate) type Records = BTreeMap<Name, Bytes>;
+pub(crate) type SharedRecords = BTreeMap<Name, Bytes>;
 
 /// What one group has within the bounds of a page.
-struct Holding {
+struct GroupPage {
     stamp: u64,
     is_unaligned: bool,
-    pub records: Records,
+    pub records: SharedRecords,
 }
 
 /// The errand of an unaligned group. Only the lowest of those goes ahead. The map has yet to show the `children`.
@@ -54,27 +54,27 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
     while failures < FAILURES_MAX {
         failures += 1;
         let (all, reads) = (SlotRange::ALL.into(), Reads::default());
-        let Some(granted) = coordinator.lock(&all, Mode::Exclusive, &reads).await else {
+        let Some(locks) = coordinator.lock(&all, LockMode::Exclusive, &reads).await else {
             continue;
         };
-        if !granted.is_unaligned() {
-            return coordinator.release(&granted);
+        if !locks.is_unaligned() {
+            return coordinator.release(&locks);
         }
         // Another rescue may have lost the pages so far, and a new group may never have had them.
-        let eras = Vec::from_iter((granted.grants.iter()).map(|(group, grant)| (*group, grant.revision_min)));
+        let eras = Vec::from_iter((locks.grants.iter()).map(|(group, grant)| (*group, grant.revision_min)));
         if eras != last_eras {
             (from, last_eras) = (Name::new(), eras);
         }
-        let Some((held, next)) = read_page(&mut coordinator, &granted, &from).await else {
-            coordinator.release(&granted);
+        let Some((held, next)) = read_page(&mut coordinator, &locks, &from).await else {
+            coordinator.release(&locks);
             continue;
         };
         let mut wanted = newest(&held);
-        languages.on_rescue(&mut wanted, granted.txn);
+        languages.on_rescue(&mut wanted, locks.txn);
         wanted.retain(|name, _| *name >= from && next.as_ref().is_none_or(|next| name < next));
-        let effects = effects(&granted, &held, &wanted, next.is_none());
-        if coordinator.commit(&granted, effects).await == Verdict::Committed {
-            coordinator.finish(&granted).await;
+        let effects = effects(&locks, &held, &wanted, next.is_none());
+        if coordinator.commit(&locks, effects).await == CommitOutcome::Committed {
+            coordinator.finish(&locks).await;
             let Some(next) = next else { return };
             (from, failures) = (next, 0);
         }
@@ -84,27 +84,27 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
 /// One for each grant, and the name at which the next page begins. `None` if a group has not answered.
 async fn read_page(
     coordinator: &mut Coordinator,
-    granted: &Granted,
+    locks: &HeldLocks,
     from: &Name,
-) -> Option<(Vec<Holding>, Option<Name>)> {
-    let (link, count) = (coordinator.link.clone(), granted.grants.len());
+) -> Option<(Vec<GroupPage>, Option<Name>)> {
+    let (link, count) = (coordinator.link.clone(), locks.grants.len());
     let bytes = (PAGES_BYTES_MAX / count).min(SHARED_PAGE_BYTES_MAX);
-    let ask = |place| {
-        let ((group, held), from) = (granted.held(place), from.clone());
+    let ask = |index| {
+        let ((group, held), from) = (locks.held(index), from.clone());
         link.send(group, &Request::Shared { held, from, bytes }, 0, TIMEOUT_MS)
     };
     let numbers = Vec::from_iter((0..count).map(ask));
-    while !link.end_within(&numbers, LAPSE_MS / 4).await {
-        coordinator.renew(granted);
+    while !link.end_within(&numbers, LOCK_EXPIRY_MS / 4).await {
+        coordinator.renew(locks);
     }
     let replies = link.answers(numbers);
     let (mut all, mut ends) = (Vec::new(), Vec::new());
-    for (reply, (_, grant)) in replies.await.into_iter().zip(&granted.grants) {
+    for (reply, (_, grant)) in replies.await.into_iter().zip(&locks.grants) {
         let Some(Reply::Shared(stamp, page)) = reply else {
             return None;
         };
         ends.extend(page.next);
-        all.push(Holding {
+        all.push(GroupPage {
             stamp,
             is_unaligned: grant.is_unaligned,
             records: page.records.into_iter().collect(),
@@ -118,7 +118,7 @@ async fn read_page(
     next.as_ref().is_none_or(|next| next > from).then_some((all, next))
 }
 
-fn newest_stamp(all: &[Holding]) -> u64 {
+fn newest_stamp(all: &[GroupPage]) -> u64 {
     let stamps = all.iter().map(|held| held.stamp);
     let counted = if active(Mutant::FirstGroupIsSource) {
         1
@@ -129,25 +129,25 @@ fn newest_stamp(all: &[Holding]) -> u64 {
 }
 
 /// A source that was not rescued is complete. Only if there is none, all sources together make up the records.
-fn newest(all: &[Holding]) -> Records {
+fn newest(all: &[GroupPage]) -> SharedRecords {
     let stamp = newest_stamp(all);
     let mut sources = Vec::from_iter(all.iter().filter(|held| held.stamp == stamp));
     if sources.iter().any(|held| !held.is_unaligned) {
         sources.retain(|held| !held.is_unaligned);
     }
     sources.truncate(if active(Mutant::OneSourceOnly) { 1 } else { all.len() });
-    let mut records = Records::new();
+    let mut records = SharedRecords::new();
     for (name, record) in sources.iter().flat_map(|held| &held.records) {
         records.entry(name.clone()).or_insert_with(|| record.clone());
     }
     records
 }
 
-fn effects(granted: &Granted, all: &[Holding], wanted: &Records, is_last: bool) -> Vec<Effects> {
-    let (stamp, mut root) = (newest_stamp(all), granted.root(0));
+fn effects(locks: &HeldLocks, all: &[GroupPage], wanted: &SharedRecords, is_last: bool) -> Vec<Effects> {
+    let (stamp, mut root) = (newest_stamp(all), locks.root(0));
     // The feed needs a revision for every change.
     root.revision += 1;
-    let mut shares = granted.effects(&root, Vec::new(), Vec::new());
+    let mut shares = locks.effects(&root, Vec::new(), Vec::new());
     for (share, held) in shares.iter_mut().zip(all) {
         share.is_of_bucket = is_last;
         share.signals.extend(is_last.then_some(RECONCILED));
@@ -162,7 +162,7 @@ fn effects(granted: &Granted, all: &[Holding], wanted: &Records, is_last: bool) 
     shares
 }
 
-fn difference(held: &Records, wanted: &Records) -> Vec<Write> {
+fn difference(held: &SharedRecords, wanted: &SharedRecords) -> Vec<Write> {
     let gone = held.keys().filter(|name| !wanted.contains_key(*name));
     let changed = wanted.iter().filter(|(name, record)| held.get(*name) != Some(*record));
     let deletions = gone.map(|name| (name.clone(), None));

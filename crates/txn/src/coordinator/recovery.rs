@@ -7,54 +7,59 @@ use crate::coordinator::commit::tell_commit;
 use crate::coordinator::reconciling::reconcile;
 use crate::coordinator::routing::map::Map;
 use crate::coordinator::split::repeat::claim;
-use crate::coordinator::task::{Link, Routine};
+use crate::coordinator::task::{CoordinatorTask, Link};
 use crate::database::languages::Languages;
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
-use crate::state::group::recovery_action::Errand;
+use crate::state::group::recovery_action::RecoveryAction;
 
 /// A parent asks so often whether it may delete a copy, in milliseconds.
 const RELEASE_MS: u64 = 500;
 
-impl Routine {
+impl CoordinatorTask {
     /// Makes one attempt. If that fails, `group` has the errand again soon. `children` are the founded groups of the
     /// splits that are under way.
-    pub fn errand(
+    pub fn recovery(
         map: Rc<Map>,
-        moment: Moment,
+        context: JobContext,
         languages: Languages,
-        (group, children): (GroupNumber, Vec<GroupNumber>),
-        errand: Errand,
+        group: GroupNumber,
+        children: Vec<GroupNumber>,
+        action: RecoveryAction,
     ) -> Self {
-        Self::new(map, moment, async move |link| match errand {
-            Errand::Ask { txn, home } => {
-                let is_committed = match link.call(home, &Request::Outcome(txn)).await {
+        Self::new(map, context, async move |link| match action {
+            RecoveryAction::Ask { txn, home: primary } => {
+                let is_committed = match link.call(primary, &Request::Outcome(txn)).await {
                     Some(Reply::Done) => true,
                     Some(Reply::Lost) => false,
                     _ => return,
                 };
                 link.call(group, &Request::End { txn, is_committed }).await;
             }
-            Errand::Claim(first) => drop(claim(&link, group, first).await),
-            Errand::Narrow(first, end) => {
+            RecoveryAction::Claim(first) => drop(claim(&link, group, first).await),
+            RecoveryAction::Narrow(first, end) => {
                 let map = link.map();
-                let heirs = map.ranges().filter(|(_, slots)| (first..end).contains(&slots.first));
-                let replies = link.call_all(heirs.map(|(heir, _)| (heir, Request::Serves))).await;
+                let new_groups = map.ranges().filter(|(_, slots)| (first..end).contains(&slots.first));
+                let replies = link
+                    .call_all(new_groups.map(|(child, _)| (child, Request::Serves)))
+                    .await;
                 if replies.iter().all(|reply| *reply == Some(Reply::Done)) {
                     link.call(group, &Request::TakeMappedSlots).await;
                 }
             }
-            Errand::Release(first, end) => release(&link, group, SlotRange { first, end }).await,
-            Errand::Reconcile => reconcile(&link, &languages, group, &children).await,
-            Errand::Abort(txn) => {
+            RecoveryAction::Release(first, end) => release(&link, group, SlotRange { first, end }).await,
+            RecoveryAction::Reconcile => reconcile(&link, &languages, group, &children).await,
+            RecoveryAction::Abort(txn) => {
                 let is_committed = false;
                 link.call(group, &Request::End { txn, is_committed }).await;
             }
-            Errand::Tell { txn, others } if others.is_empty() => drop(link.call(group, &Request::Forget(txn)).await),
-            Errand::Tell { txn, others } => {
+            RecoveryAction::Tell { txn, others } if others.is_empty() => {
+                drop(link.call(group, &Request::Forget(txn)).await)
+            }
+            RecoveryAction::Tell { txn, others } => {
                 // The errand comes from the leader's memory, where a decision stands before it is committed.
                 let outcome = Request::Outcome(txn);
                 if active(Mutant::TellsUnconfirmed) || link.call(group, &outcome).await == Some(Reply::Done) {
@@ -65,15 +70,15 @@ impl Routine {
     }
 }
 
-async fn release(link: &Link, parent: GroupNumber, kept: SlotRange) {
+async fn release(link: &Link, parent: GroupNumber, retained: SlotRange) {
     let mut questions = Vec::new();
-    for (heir, slots) in link.map().ranges() {
-        let (first, end) = (slots.first.max(kept.first), slots.end.min(kept.end));
-        questions.extend((first < end).then_some((heir, Request::Replicated(SlotRange { first, end }))));
+    for (child, slots) in link.map().ranges() {
+        let (first, end) = (slots.first.max(retained.first), slots.end.min(retained.end));
+        questions.extend((first < end).then_some((child, Request::Replicated(SlotRange { first, end }))));
     }
     let replies = link.call_all(questions).await;
     if replies.iter().all(|reply| *reply == Some(Reply::Done)) {
-        link.call(parent, &Request::Release(kept.first)).await;
+        link.call(parent, &Request::Release(retained.first)).await;
     } else {
         link.sleep(RELEASE_MS).await;
     }

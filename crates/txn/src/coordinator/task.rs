@@ -14,7 +14,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 
 use crate::coordinator::routing::map::Map;
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::job::{Job, Replies};
 use crate::model::names::mixed;
 use crate::protocol::locks::GroupNumber;
@@ -63,21 +63,21 @@ pub enum Report {
     Split,
 }
 
-pub struct Routine {
+pub struct CoordinatorTask {
     future: Option<Pin<Box<dyn Future<Output = ()>>>>,
     link: Link,
 }
 
 /// What a routine sees of its node.
 #[derive(Clone)]
-pub(crate) struct Link(Rc<RefCell<Shared>>);
+pub(crate) struct Link(Rc<RefCell<TaskState>>);
 
-pub(crate) struct Shared {
+pub(crate) struct TaskState {
     /// The node's monotonic clock.
     pub now_ms: u64,
     pub map: Rc<Map>,
     /// As of the routine's start.
-    pub moment: Moment,
+    pub context: JobContext,
     /// The client has gone or was told of a failure, so nothing may be committed any more.
     pub is_cancelled: bool,
     reports: Vec<Report>,
@@ -93,16 +93,16 @@ pub(crate) struct Shared {
     page_began_us: u64,
 }
 
-impl Routine {
+impl CoordinatorTask {
     pub(crate) fn new<F: Future<Output = ()> + 'static>(
         map: Rc<Map>,
-        moment: Moment,
+        context: JobContext,
         run: impl FnOnce(Link) -> F,
     ) -> Self {
-        let link = Link(Rc::new(RefCell::new(Shared {
+        let link = Link(Rc::new(RefCell::new(TaskState {
             now_ms: 0,
             map,
-            moment,
+            context,
             is_cancelled: false,
             reports: Vec::new(),
             answers: BTreeMap::new(),
@@ -118,42 +118,42 @@ impl Routine {
     }
 
     /// Runs it until it waits. `wall_ms` is the calendar.
-    pub fn go_on(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
+    pub fn advance(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
         {
-            let shared = &mut *self.link.shared();
-            (shared.now_ms, shared.moment.wall_ms, shared.due_ms) = (now_ms, wall_ms, u64::MAX);
-            shared.map.clone_from(map);
+            let state = &mut *self.link.state();
+            (state.now_ms, state.context.wall_ms, state.due_ms) = (now_ms, wall_ms, u64::MAX);
+            state.map.clone_from(map);
         }
-        let mut context = Context::from_waker(Waker::noop());
+        let mut poll_context = Context::from_waker(Waker::noop());
         self.future
-            .take_if(|future| future.as_mut().poll(&mut context).is_ready());
-        std::mem::take(&mut self.link.shared().reports)
+            .take_if(|future| future.as_mut().poll(&mut poll_context).is_ready());
+        std::mem::take(&mut self.link.state().reports)
     }
 
     /// `None` if the call has failed. It may still run.
     pub fn on_answer(&mut self, number: u32, replies: Option<&Replies>) {
-        if let Some(answer) = self.link.shared().answers.get_mut(&number) {
+        if let Some(answer) = self.link.state().answers.get_mut(&number) {
             *answer = Some(replies.and_then(|replies| Reply::from_bytes(&replies.0)));
         }
     }
 
     /// Sets how fast it reads and copies, if it is a split or a measurement. By default it takes no pause.
     pub fn set_pace(&mut self, bytes_per_second: u64) {
-        self.link.shared().bytes_per_second = bytes_per_second.max(1);
+        self.link.state().bytes_per_second = bytes_per_second.max(1);
     }
 
     pub fn held_bytes(&self) -> usize {
-        self.link.shared().held_bytes
+        self.link.state().held_bytes
     }
 
     /// Unless it is [in doubt](Report::InDoubt), its job will not take effect.
     pub fn cancel(&mut self) {
-        self.link.shared().is_cancelled = true;
+        self.link.state().is_cancelled = true;
     }
 
     /// When it is to go on without an answer.
     pub fn due_ms(&self) -> u64 {
-        self.link.shared().due_ms
+        self.link.state().due_ms
     }
 
     pub fn is_over(&self) -> bool {
@@ -161,13 +161,13 @@ impl Routine {
     }
 }
 
-impl fmt::Debug for Routine {
+impl fmt::Debug for CoordinatorTask {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Routine").finish_non_exhaustive()
+        formatter.debug_struct("CoordinatorTask").finish_non_exhaustive()
     }
 }
 
-impl Shared {
+impl TaskState {
     fn has_answer(&self, number: u32) -> bool {
         self.answers.get(&number).is_some_and(Option::is_some)
     }
@@ -175,30 +175,30 @@ impl Shared {
 
 impl Link {
     /// Must not be held over an `await`.
-    pub(crate) fn shared(&self) -> RefMut<'_, Shared> {
+    pub(crate) fn state(&self) -> RefMut<'_, TaskState> {
         self.0.borrow_mut()
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
-        self.shared().now_ms
+        self.state().now_ms
     }
 
     pub(crate) fn map(&self) -> Rc<Map> {
-        self.shared().map.clone()
+        self.state().map.clone()
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
-        self.shared().is_cancelled
+        self.state().is_cancelled
     }
 
     pub(crate) fn random(&self) -> u64 {
-        let shared = &mut *self.shared();
-        shared.draws += 1;
-        mixed(mixed(shared.moment.seed).wrapping_add(shared.draws))
+        let state = &mut *self.state();
+        state.draws += 1;
+        mixed(mixed(state.context.seed).wrapping_add(state.draws))
     }
 
     pub(crate) fn report(&self, report: Report) {
-        self.shared().reports.push(report);
+        self.state().reports.push(report);
     }
 
     /// Makes a call, and answers its number.
@@ -218,11 +218,11 @@ impl Link {
         (wait_ms, timeout_ms): (u64, u64),
         is_optional: bool,
     ) -> u32 {
-        let shared = &mut *self.shared();
-        shared.calls = shared.calls.wrapping_add(1);
-        shared.answers.insert(shared.calls, None);
-        shared.reports.push(Report::Call(Outgoing {
-            number: Some(shared.calls),
+        let state = &mut *self.state();
+        state.calls = state.calls.wrapping_add(1);
+        state.answers.insert(state.calls, None);
+        state.reports.push(Report::Call(Outgoing {
+            number: Some(state.calls),
             group,
             job: request.job(),
             wait_ms,
@@ -230,7 +230,7 @@ impl Link {
             has_rank_of_client: matches!(request, Request::AwaitTurn(..) | Request::LockInTurn { .. }),
             is_optional,
         }));
-        shared.calls
+        state.calls
     }
 
     /// Makes a call whose answer does not matter.
@@ -256,8 +256,8 @@ impl Link {
 
     /// `None` if the call has failed.
     pub(crate) async fn answer(&self, number: u32) -> Option<Reply> {
-        self.until(|shared| shared.has_answer(number)).await;
-        self.shared().answers.remove(&number).flatten().flatten()
+        self.until(|state| state.has_answer(number)).await;
+        self.state().answers.remove(&number).flatten().flatten()
     }
 
     pub(crate) async fn call(&self, group: GroupNumber, request: &Request) -> Option<Reply> {
@@ -280,30 +280,30 @@ impl Link {
 
     /// Waits until one of these calls has ended, or the routine is cancelled. Their replies are dropped.
     pub(crate) async fn any(&self, numbers: &[u32]) {
-        (self.until(|shared| shared.is_cancelled || numbers.iter().any(|number| shared.has_answer(*number)))).await;
+        (self.until(|state| state.is_cancelled || numbers.iter().any(|number| state.has_answer(*number)))).await;
         numbers
             .iter()
-            .for_each(|number| _ = self.shared().answers.remove(number));
+            .for_each(|number| _ = self.state().answers.remove(number));
     }
 
     /// Waits until all these calls have ended (true), or for so long (false).
     pub(crate) async fn end_within(&self, numbers: &[u32], ms: u64) -> bool {
         let until_ms = self.now_ms().saturating_add(ms);
         poll_fn(|_| {
-            let shared = &mut *self.shared();
-            let have_ended = numbers.iter().all(|number| shared.has_answer(*number));
-            if have_ended || shared.now_ms >= until_ms {
+            let state = &mut *self.state();
+            let have_ended = numbers.iter().all(|number| state.has_answer(*number));
+            if have_ended || state.now_ms >= until_ms {
                 return Poll::Ready(have_ended);
             }
-            shared.due_ms = until_ms;
+            state.due_ms = until_ms;
             Poll::Pending
         })
         .await
     }
 
-    async fn until(&self, holds: impl Fn(&Shared) -> bool) {
+    async fn until(&self, holds: impl Fn(&TaskState) -> bool) {
         poll_fn(|_| {
-            if holds(&self.shared()) {
+            if holds(&self.state()) {
                 Poll::Ready(())
             } else {
                 Poll::Pending
@@ -316,11 +316,11 @@ impl Link {
     pub(crate) async fn sleep(&self, ms: u64) {
         let (until_ms, mut has_stopped) = (self.now_ms().saturating_add(ms), false);
         poll_fn(|_| {
-            let shared = &mut *self.shared();
-            if std::mem::replace(&mut has_stopped, true) && shared.now_ms >= until_ms {
+            let state = &mut *self.state();
+            if std::mem::replace(&mut has_stopped, true) && state.now_ms >= until_ms {
                 return Poll::Ready(());
             }
-            shared.due_ms = until_ms;
+            state.due_ms = until_ms;
             Poll::Pending
         })
         .await;
@@ -329,10 +329,10 @@ impl Link {
     /// Waits until a page of so many bytes has taken its time at [the pace](Routine::set_pace). No lock may be held.
     pub(crate) async fn keep_pace(&self, bytes: u64) {
         let pause_ms = {
-            let shared = &mut *self.shared();
-            let page_us = (bytes.saturating_mul(1_000_000) / shared.bytes_per_second).min(PAUSE_US_MAX);
-            shared.page_began_us = (shared.page_began_us + page_us).max(shared.now_ms * 1_000);
-            shared.page_began_us / 1_000 - shared.now_ms
+            let state = &mut *self.state();
+            let page_us = (bytes.saturating_mul(1_000_000) / state.bytes_per_second).min(PAUSE_US_MAX);
+            state.page_began_us = (state.page_began_us + page_us).max(state.now_ms * 1_000);
+            state.page_began_us / 1_000 - state.now_ms
         };
         if pause_ms > 0 {
             self.sleep(pause_ms).await;

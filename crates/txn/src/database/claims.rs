@@ -47,12 +47,12 @@ impl State {
             return;
         };
         let rank = Rank {
-            since_wall_ms: self.moment.asker.since_wall_ms,
+            since_wall_ms: self.context.asker.since_wall_ms,
             id: id_of(call),
         };
         if !matches!(ending, Ending::Blocked(_)) {
             group.locks.end_claims(|claim| claim.rank == rank, signals);
-        } else if self.moment.asker.blocking == Blocking::AfterWait {
+        } else if self.context.asker.blocking == Blocking::AfterWait {
             language.declare(job, &mut |keys| {
                 keys.iter().for_each(|key| self.claim(rank, key));
                 true

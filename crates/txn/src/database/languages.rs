@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::database::run::{self, Coroutine};
 use crate::feed::language::FeedLanguage;
 use crate::language::{Language, ListedPage};
-use crate::model::access_plan::Plan;
+use crate::model::access_plan::AccessPlan;
 use crate::model::answers::CallId;
 use crate::model::error::Error;
 use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId};
@@ -106,7 +106,7 @@ pub(crate) trait DynLanguage: TrimSweeper {
     fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
     fn listed_page(&self, job: &Job) -> Option<ListedPage>;
     fn plans(&self) -> bool;
-    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = AccessPlan>>>;
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
     fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64);
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
@@ -139,7 +139,7 @@ impl<L: Language> DynLanguage for L {
         L::PLANS
     }
 
-    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>> {
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = AccessPlan>>> {
         Box::pin(async move { Language::plan(self, tx, &job).await })
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::database::Database;
 use crate::database::languages::Languages;
 use crate::model::answers::CallId;
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::error::Error;
 use crate::model::job::Job;
 use crate::model::names::Name;
@@ -19,7 +19,7 @@ use crate::model::step::{Done, Ending, Given, Step};
 pub struct Memory {
     pub records: BTreeMap<Name, Bytes>,
     /// For the next job. Only the seed changes by itself.
-    pub moment: Moment,
+    pub moment: JobContext,
     /// Pages are cut to this length, as a store may cut them.
     pub page_records_max: u32,
     /// How many gets and scans it has served.
@@ -42,11 +42,11 @@ impl Memory {
     pub fn new(languages: Languages) -> Self {
         Self {
             records: BTreeMap::new(),
-            moment: Moment {
+            moment: JobContext {
                 time_ms: 1_000,
                 wall_ms: 1_700_000_000_000,
                 value_bytes_max: 1 << 20,
-                ..Moment::default()
+                ..JobContext::default()
             },
             page_records_max: u32::MAX,
             reads: 0,
@@ -112,7 +112,7 @@ impl Memory {
                 given = Given::Nothing;
             }
             steps += 1;
-            given = match self.database.go_on(given) {
+            given = match self.database.advance(given) {
                 Step::Get(name) if self.corrupt.contains(&name) => {
                     self.database.note_corrupt(name);
                     self.database.abort(Error::Unreadable);

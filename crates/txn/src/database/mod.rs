@@ -19,7 +19,7 @@ use crate::eviction;
 use crate::expiry::sweep;
 use crate::feed::trimming;
 use crate::model::answers::{Answer, AnswerKind, CallId};
-use crate::model::context::{Blocking, Moment};
+use crate::model::context::{Blocking, JobContext};
 use crate::model::error::{Error, Result};
 use crate::model::feed::records::FEED_SIGNAL;
 use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId, Replies};
@@ -29,7 +29,7 @@ use crate::model::redirect::{Obstacle, Redirect};
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
 use crate::participant::{checkpoints, orphaned_ranges};
-use crate::state::group::recovery_action::Errand;
+use crate::state::group::recovery_action::RecoveryAction;
 use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
 use crate::tx::{Tx, size};
 
@@ -68,19 +68,19 @@ impl Database {
     }
 
     /// Begins a job that this node has made, or has checked. `go_on(Given::Nothing)` follows.
-    pub fn begin(&mut self, call: CallId, job: &Job, moment: Moment) {
+    pub fn begin(&mut self, call: CallId, job: &Job, context: JobContext) {
         let language = self
             .languages
             .find(job.language())
             .expect("a node makes and takes jobs only in its languages");
         let coroutine = language.clone().begin(self.tx.clone(), call, job.clone());
-        self.start(Some((call, job.language())), moment, coroutine);
-        let is_blocking = moment.asker.blocking != Blocking::No && job.may_write() && job.language() != GROUP_LANGUAGE;
+        self.start(Some((call, job.language())), context, coroutine);
+        let is_blocking = context.asker.blocking != Blocking::No && job.may_write() && job.language() != GROUP_LANGUAGE;
         self.blocking = is_blocking.then(|| job.clone());
-        let draft = &mut self.tx.state().draft;
-        draft.may_write = job.may_write();
-        draft.replies_bytes_max = job.replies_bytes_max();
-        draft.is_new = !job.may_write()
+        let write_set = &mut self.tx.state().write_set;
+        write_set.may_write = job.may_write();
+        write_set.replies_bytes_max = job.replies_bytes_max();
+        write_set.is_new = !job.may_write()
             || self
                 .numbers
                 .get(&(call.caller, call.lane))
@@ -88,14 +88,14 @@ impl Database {
     }
 
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
-    pub fn begin_sweep(&mut self, moment: Moment) {
-        self.start(None, moment, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
-        self.tx.state().draft.is_unchecked = true;
+    pub fn begin_sweep(&mut self, context: JobContext) {
+        self.start(None, context, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
+        self.tx.state().write_set.is_unchecked = true;
     }
 
     /// In a split bucket: what the group's leader should see to.
-    pub fn take_errands(&mut self) -> Vec<Errand> {
-        self.tx.state().take_errands()
+    pub fn take_recovery_actions(&mut self) -> Vec<RecoveryAction> {
+        self.tx.state().take_recovery_actions()
     }
 
     /// In a whole bucket: see [`Tx::estimate_size`].
@@ -106,7 +106,10 @@ impl Database {
     /// In a split bucket: the size of the group's keys, unless it is being counted or some have just left.
     pub fn group_bytes(&self) -> Option<u64> {
         let state = self.tx.state();
-        let is_settled = state.scope.group().is_some_and(|group| !group.stored.has_leftovers);
+        let is_settled = state
+            .scope
+            .group()
+            .is_some_and(|group| !group.stored.has_orphaned_range);
         state.root.bytes.filter(|_| is_settled)
     }
 
@@ -116,7 +119,7 @@ impl Database {
     }
 
     /// Runs the job until it needs something, or is done.
-    pub fn go_on(&mut self, given: Given) -> Step {
+    pub fn advance(&mut self, given: Given) -> Step {
         let running = self.running.as_mut().expect("a job has begun");
         self.tx.given.set(given);
         let result = match running.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
@@ -127,7 +130,7 @@ impl Database {
             },
         };
         self.running = None;
-        let is_stopped = self.tx.state().draft.obstacle.is_some();
+        let is_stopped = self.tx.state().write_set.obstacle.is_some();
         let result = if is_stopped { Err(Error::OutOfReach) } else { result };
         let ending = result.unwrap_or_else(|error| {
             self.refuse(error);
@@ -160,10 +163,10 @@ impl Database {
         language.map(|language| language.later_keys(job)).unwrap_or_default()
     }
 
-    fn start(&mut self, call: Option<(CallId, LanguageId)>, moment: Moment, coroutine: Coroutine) {
+    fn start(&mut self, call: Option<(CallId, LanguageId)>, context: JobContext, coroutine: Coroutine) {
         assert!(self.running.is_none(), "one job runs at a time");
         (self.call, self.running) = (call, Some(coroutine));
-        self.tx.state().moment = moment;
+        self.tx.state().context = context;
     }
 
     fn refuse(&self, error: Error) {
@@ -171,65 +174,65 @@ impl Database {
         state.abort();
         let language = self.call.and_then(|(_, language)| self.languages.find(language));
         if let Some(language) = language.filter(|_| !matches!(error, Error::OverReplyLimit | Error::OutOfReach)) {
-            language.refuse(error, &mut state.draft.replies);
+            language.refuse(error, &mut state.write_set.replies);
         }
     }
 
     fn finish(&mut self, ending: Option<Ending>) -> Done {
         let mut state = self.tx.state();
         let mut signals = state.take_signals();
-        if state.draft.fed.is_on {
+        if state.write_set.feed_buffer.is_on {
             state.keep_all();
         }
         state.update_size();
-        let draft = std::mem::take(&mut state.draft);
-        if draft.may_write {
-            state.trims.writers_work = state.trims.writers_work.saturating_add(draft.work);
-            state.backlog.on_writer(draft.work);
+        let write_set = std::mem::take(&mut state.write_set);
+        if write_set.may_write {
+            state.trims.writers_work = state.trims.writers_work.saturating_add(write_set.work);
+            state.backlog.on_writer(write_set.work);
         } else if self.call.is_none() {
             let root = state.root;
-            state.backlog.on_piece(draft.work, &root);
+            state.backlog.on_piece(write_set.work, &root);
         }
-        let mut writes = draft.writes.finish();
-        signals.extend(draft.plain_signals);
-        let is_coordinated = state.scope.granted().is_some();
+        let mut writes = write_set.writes.finish();
+        signals.extend(write_set.plain_signals);
+        let is_coordinated = state.scope.held_locks().is_some();
         state.note_for_copy(&writes);
         if state.list_changes(&writes) {
             signals.push(CHANGED_KEYS_SIGNAL);
         }
-        if state.write_feed(draft.fed, &mut writes) {
+        if state.write_feed(write_set.feed_buffer, &mut writes) {
             signals.push(FEED_SIGNAL);
         }
         if state.stored_root.is_some_and(|stored| stored != state.root) && !is_coordinated {
             state.stored_root = Some(state.root);
             writes.push((names::ROOT, Some(state.root.encode())));
         }
-        let is_timed_out = !draft.waits.is_empty();
+        let is_timed_out = !write_set.waits.is_empty();
         // A pipeline just ends early.
-        let obstacle = draft.obstacle.filter(|_| draft.replies.is_empty());
+        let obstacle = write_set.obstacle.filter(|_| write_set.replies.is_empty());
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
             (None, None) => Ending::Swept { is_more: false },
-            (None, Some(_)) if !draft.is_new => Ending::Stale,
+            (None, Some(_)) if !write_set.is_new => Ending::Stale,
             (None, Some(_)) if let Some(Obstacle::Locked(slot)) = obstacle => Ending::Blocked(state.await_slot(slot)),
-            (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
+            (None, Some(_)) if is_timed_out && state.context.may_wait => Ending::Waits(write_set.waits),
             (None, Some((CallId { caller, lane, number }, _))) => {
                 let (kind, replies) = match obstacle {
                     Some(Obstacle::Needs(need)) => {
                         let end = state.scope.group().map_or(0, |group| group.slots().end);
                         (AnswerKind::Redirected, Redirect { need, end }.to_bytes())
                     }
-                    _ if is_timed_out => (AnswerKind::TimedOut, draft.replies.into()),
-                    _ => (AnswerKind::Done, draft.replies.into()),
+                    _ if is_timed_out => (AnswerKind::TimedOut, write_set.replies.into()),
+                    _ => (AnswerKind::Done, write_set.replies.into()),
                 };
                 let answer = Answer {
                     number,
-                    time_ms: state.moment.time_ms,
+                    time_ms: state.context.time_ms,
                     kind,
                     replies: Replies(replies),
                 };
                 let is_unstored = obstacle.is_some() && active(Mutant::RedirectUnstored);
-                if draft.may_write && !is_coordinated && !is_unstored {
+                if write_set.may_write && !is_coordinated && !is_unstored {
                     if self.numbers.len() >= NUMBERS_MAX {
                         self.numbers.clear();
                     }
@@ -244,9 +247,9 @@ impl Database {
         }
         let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
         // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
-        let has_untold = are_adopted && !draft.events.is_empty();
+        let has_untold = are_adopted && !write_set.events.is_empty();
         if has_untold {
-            state.draft.events = draft.events;
+            state.write_set.events = write_set.events;
         }
         drop(state);
         let wakes_sweep = !writes.is_empty()
@@ -257,11 +260,11 @@ impl Database {
             ending,
             writes,
             signals,
-            published: draft.published,
-            deleted: draft.deleted,
-            is_provisional: draft.is_provisional,
-            wakes_all: draft.wakes_all,
-            jobs: draft.jobs,
+            published: write_set.published,
+            deleted: write_set.deleted,
+            is_provisional: write_set.is_provisional,
+            wakes_all: write_set.wakes_all,
+            jobs: write_set.jobs,
         }
     }
 }
@@ -277,9 +280,9 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
-    let now_ms = tx.moment().time_ms;
+    let now_ms = tx.context().time_ms;
     tx.state().backlog.now_ms = now_ms;
-    tx.state().look_at_locks();
+    tx.state().check_locks();
     if tx.state().root.restored.is_loading() || tx.state().awaits_slots() || tx.state().has_lost_split() {
         return Ok(None);
     }
@@ -292,6 +295,6 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     tx.settle();
     is_more |= trimming::trim(&tx).await;
     checkpoints::ask_for_checkpoint(&tx);
-    is_more |= orphaned_ranges::delete_leftovers(&tx).await;
+    is_more |= orphaned_ranges::delete_orphaned_range(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }

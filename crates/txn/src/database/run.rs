@@ -20,7 +20,7 @@ use crate::tx::Tx;
 pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
 pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
-    if !tx.state().draft.is_new {
+    if !tx.state().write_set.is_new {
         if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {
                 Some(answer) if answer.number < call.number => {}
@@ -30,7 +30,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
                 Some(_) | None => return Ok(Some(Ending::Stale)),
             }
         }
-        tx.state().draft.is_new = true;
+        tx.state().write_set.is_new = true;
     }
     open(&tx).await?;
     if job.may_write() && tx.state().has_size() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
@@ -39,7 +39,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         state.settle();
         // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
         if has_room {
-            (state.draft.work, state.draft.work_at_pause) = (0, 0);
+            (state.write_set.work, state.write_set.work_at_pause) = (0, 0);
         }
     }
     if !job.body().is_empty() {
@@ -70,7 +70,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
                 ..Root::default()
             },
         };
-        if tx.moment().split.is_some() || tx.moment().may_split {
+        if tx.context().split.is_some() || tx.context().may_split {
             Box::pin(open::open(tx)).await?;
         }
         let mut state = tx.state();
@@ -82,8 +82,9 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let mut state = tx.state();
     state.follow_map();
     state.root.revision = state.root.revision.max(state.revision_min());
-    state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
-    (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);
+    state.context.time_ms = state.context.time_ms.wrapping_add(state.root.restored.time_shift_ms);
+    (state.write_set.feed_buffer.is_on, state.write_set.feed_buffer.revision) =
+        (state.root.feed.is_on(), state.root.revision);
     state.stored_root = Some(state.root);
     state.settle();
     Ok(())

@@ -63,8 +63,8 @@ impl Database {
     }
 
     /// How much of [`Database::group_bytes`] is kept for new groups.
-    pub fn kept_bytes(&self) -> u64 {
-        self.tx.state().kept_bytes()
+    pub fn retained_bytes(&self) -> u64 {
+        self.tx.state().retained_bytes()
     }
 
     /// Says whether every replica has the entry with which the group got its slots, and all records before it.

@@ -30,10 +30,10 @@ pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
         return true;
     }
     let mut from = tx.state().sweep.notes_from.clone();
-    let goes_on = follow_slotted_notes(tx, &mut from, PIECE_WORK_MIN).await || from.is_none();
+    let continues = follow_slotted_notes(tx, &mut from, PIECE_WORK_MIN).await || from.is_none();
     tx.state().sweep.notes_from = from;
     tx.settle();
-    goes_on
+    continues
 }
 
 /// Deletes a piece of the records of a key that was deleted lately, ahead of its note's turn. False if there is none.

@@ -18,39 +18,39 @@ const LOOK_AHEAD_MS: u64 = 10_000;
 
 /// Does one piece; true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
-    let now_ms = tx.moment().time_ms;
+    let now_ms = tx.context().time_ms;
     let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
     // An abort takes the deletions back, so the progress counts only at the end.
-    let mut progress = tx.state().sweep.clone();
+    let mut cursors = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
     let (mut is_more, mut expired) = (false, 0);
-    if may_expire && progress.expiries_from.0 < now_ms {
-        let next = expire_keys(tx, &progress.expiries_from, now_ms, keys_max, &mut expired).await;
+    if may_expire && cursors.expiries_from.0 < now_ms {
+        let next = expire_keys(tx, &cursors.expiries_from, now_ms, keys_max, &mut expired).await;
         // It stands still at a locked key.
-        is_more = next.0 < now_ms && (next != progress.expiries_from || !tx.is_split());
-        progress.expiries_from = next;
+        is_more = next.0 < now_ms && (next != cursors.expiries_from || !tx.is_split());
+        cursors.expiries_from = next;
     }
-    let lag_ms = now_ms.saturating_sub(progress.expiries_from.0);
+    let lag_ms = now_ms.saturating_sub(cursors.expiries_from.0);
     tx.note_swept(TimeIndex::Keys, expired, (may_expire && lag_ms > 0).then_some(lag_ms));
     let trims_work = tx.state().trims.take_work();
     if tx.is_split() {
         // Expired keys may have added notes.
-        progress.notes_from.clone_from(&tx.state().sweep.notes_from);
-        is_more |= follow_slotted_notes(tx, &mut progress.notes_from, trims_work).await;
-        is_more |= empty_flushed(tx, &mut progress.flushed_from).await;
+        cursors.notes_from.clone_from(&tx.state().sweep.notes_from);
+        is_more |= follow_slotted_notes(tx, &mut cursors.notes_from, trims_work).await;
+        is_more |= empty_flushed(tx, &mut cursors.flushed_from).await;
     } else {
         follow_notes(tx, trims_work).await;
     }
-    if progress.answers_due_ms <= now_ms {
-        progress.answers_from = forget_answers(tx, &progress.answers_from, now_ms)
+    if cursors.answers_due_ms <= now_ms {
+        cursors.answers_from = forget_answers(tx, &cursors.answers_from, now_ms)
             .await
             .unwrap_or_default();
-        if progress.answers_from.is_empty() {
-            progress.answers_due_ms = now_ms.saturating_add(ANSWER_KEPT_MS / 4);
+        if cursors.answers_from.is_empty() {
+            cursors.answers_due_ms = now_ms.saturating_add(ANSWER_KEPT_MS / 4);
         }
     }
-    is_more |= !progress.answers_from.is_empty();
-    tx.state().sweep = progress;
+    is_more |= !cursors.answers_from.is_empty();
+    tx.state().sweep = cursors;
     let has_notes = has_notes(tx);
     let state = &mut *tx.state();
     let has_flushes = state.root.flushes_swept < state.root.flushes;

@@ -20,7 +20,7 @@ impl Trim {
     pub(crate) async fn follow(self, tx: &Tx, work_max: usize) -> Option<Name> {
         let aborts = tx.state().trims.aborts.remove(&self.id).unwrap_or(0);
         if aborts >= ABORTS_MAX {
-            tx.state().draft.deleted.unswept_trims += 1;
+            tx.state().write_set.deleted.unswept_trims += 1;
             return None;
         }
         tx.state().trims.aborts.insert(self.id, aborts + 1);
@@ -33,7 +33,7 @@ impl Trim {
         let mut state = tx.state();
         state.trims.aborts.remove(&self.id);
         state.trims.was_aborted = false;
-        state.draft.trims_work += state.draft.work - work_before;
+        state.write_set.trims_work += state.write_set.work - work_before;
         (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.note_trim(self))
     }
 }
@@ -54,7 +54,7 @@ impl Tx {
         let record = if is_corrupt { None } else { self.get(&name).await };
         self.delete(name);
         let decoded = record.as_ref().and_then(decode);
-        let deleted = &mut self.state().draft.deleted;
+        let deleted = &mut self.state().write_set.deleted;
         deleted.unswept_trims += u32::from(decoded.is_none());
         deleted.malformed += u32::from(decoded.is_none() && !is_corrupt);
         decoded
@@ -62,7 +62,7 @@ impl Tx {
 
     /// Tells the operator that the sweep gives a trim up, because a record of its key is missing or can't be decoded.
     pub fn note_malformed_trim(&self) {
-        let deleted = &mut self.state().draft.deleted;
+        let deleted = &mut self.state().write_set.deleted;
         deleted.unswept_trims += 1;
         deleted.malformed += 1;
     }

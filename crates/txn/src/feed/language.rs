@@ -61,17 +61,17 @@ impl Language for FeedLanguage {
 }
 
 async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
-    let moment = tx.moment();
+    let context = tx.context();
     tx.keep_feed(kept_ms, tx.last_revision()).await?;
     let root = &mut tx.state().root;
-    let is_dated = moment.may_split && root.feed.is_on();
+    let is_dated = context.may_split && root.feed.is_on();
     Ok(Mark {
         revision: root.revision,
-        time_ms: moment.time_ms,
+        time_ms: context.time_ms,
         wall_ms: if is_dated {
-            root.feed.date(&moment)
+            root.feed.date(&context)
         } else {
-            moment.wall_ms
+            context.wall_ms
         },
         root: root.encode(),
     })
@@ -87,7 +87,7 @@ async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Resu
     }
     let records = tx.records(Topic::BUCKET, from, PAGE_RECORDS_MAX).await?;
     if records.is_last && records.records.is_empty() {
-        tx.state().draft.waits.push(FEED_SIGNAL);
+        tx.state().write_set.waits.push(FEED_SIGNAL);
     }
     records.encode(reply);
     Ok(())
@@ -120,14 +120,14 @@ fn load(tx: &Tx, stage: u64, writes: &Bytes) -> std::result::Result<(), Refusal>
         writes.filter(|_| stage > 0).ok_or(Refusal::Malformed)?,
         &mut *tx.state(),
     );
-    if state.moment.is_full {
+    if state.context.is_full {
         return Err(Refusal::DiskFull);
     }
     if is_due(&state.root, stage)? {
         (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None);
         writes
             .into_iter()
-            .for_each(|(name, value)| state.draft.write(name, value));
+            .for_each(|(name, value)| state.write_set.write(name, value));
     }
     Ok(())
 }
@@ -141,17 +141,17 @@ fn finish(state: &mut State, stage: u64, mark: &Mark, revision: u64) -> std::res
     }
     let revision = root.revision.max(revision).saturating_add(RESTORE_STEP);
     // Times to live have run on by the calendar.
-    let time_ms = (mark.time_ms).saturating_add(state.moment.wall_ms.saturating_sub(mark.wall_ms));
+    let time_ms = (mark.time_ms).saturating_add(state.context.wall_ms.saturating_sub(mark.wall_ms));
     if revision.max(time_ms) >> 62 != 0 {
         return Err(Refusal::Malformed);
     }
     let restored = Restored {
         stage: Restored::FINISHED,
         revision_min: revision,
-        time_shift_ms: time_ms.wrapping_sub(state.moment.time_ms),
+        time_shift_ms: time_ms.wrapping_sub(state.context.time_ms),
     };
     state.begin_anew(Root {
-        revision: revision + state.moment.revision_min,
+        revision: revision + state.context.revision_min,
         bytes: None,
         feed: state.root.feed,
         restored,

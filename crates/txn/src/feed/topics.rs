@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
 use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, Topic, TopicState, header};
 use crate::model::limits::PAGE_RECORDS_MAX;
@@ -37,7 +37,7 @@ impl Tx {
             self.open_topic(Topic::BUCKET, revision).await?;
         }
         // A reader that needs less takes nothing from one that needs more.
-        let until_ms = self.moment().time_ms.saturating_add(kept_ms);
+        let until_ms = self.context().time_ms.saturating_add(kept_ms);
         let feed = &mut self.state().root.feed;
         if until_ms >= feed.until_ms {
             (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
@@ -76,10 +76,10 @@ impl Tx {
 
     /// Its records stay for their time.
     pub async fn close_topic(&self, topic: Topic) -> Result<()> {
-        if self.state().scope.granted().is_some() {
+        if self.state().scope.held_locks().is_some() {
             self.delete(names::topic_change(None, 0, topic.0));
         } else if let Some(old) = self.topic(topic).await? {
-            let closed_ms = old.closed_ms.or(Some(self.moment().time_ms));
+            let closed_ms = old.closed_ms.or(Some(self.context().time_ms));
             self.put(topic.name(), TopicState { closed_ms, ..old }.encode());
         }
         Ok(())
@@ -92,17 +92,17 @@ impl Tx {
         if is_in_group && self.topic(topic).await == Ok(None) {
             self.open_topic(topic, topic.0).await.expect("it has no record");
         }
-        let Moment { time_ms, wall_ms, .. } = self.moment();
+        let JobContext { time_ms, wall_ms, .. } = self.context();
         let state = &mut *self.state();
         state.root.revision += 1;
-        if state.scope.granted().is_some() {
+        if state.scope.held_locks().is_some() {
             let name = names::topic_change(Some(slot), state.root.revision, topic.0);
             return state.write(name, Some(Bytes::copy_from_slice(payload)));
         }
         let mut record = header(time_ms, wall_ms);
         record.extend_from_slice(payload);
         let name = topic.name_at(Position::after(state.root.revision - 1));
-        state.draft.write(name, Some(record.into()));
+        state.write_set.write(name, Some(record.into()));
     }
 
     /// Does in a group what a transaction has done to a topic.

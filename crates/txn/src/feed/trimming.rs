@@ -5,7 +5,7 @@
 //! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
 //! The stub's wall clock reading is that of its dropping.
 
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::error::Result;
 use crate::model::feed::records::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::model::limits::PAGE_RECORDS_MAX;
@@ -20,11 +20,11 @@ const REST_MS_MAX: u64 = 60_000;
 
 /// Trims one topic; true if more is due.
 pub(crate) async fn trim(tx: &Tx) -> bool {
-    let now_ms = tx.moment().time_ms;
+    let now_ms = tx.context().time_ms;
     let feed = tx.state().root.feed;
     let (from, rested_from_ms) = tx.state().trimming;
     let kept_ms = if feed.is_on() { feed.kept_ms } else { TOPIC_KEPT_MS };
-    let rest_ms = if must_free_space(&tx.moment()) {
+    let rest_ms = if must_free_space(&tx.context()) {
         1_000
     } else {
         REST_MS_MAX.min(kept_ms / 8)
@@ -49,31 +49,31 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
     next.is_some()
 }
 
-fn must_free_space(moment: &Moment) -> bool {
-    moment.is_full && !moment.majority_has_room
+fn must_free_space(context: &JobContext) -> bool {
+    context.is_full && !context.majority_has_room
 }
 
 async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
-    let moment = tx.moment();
+    let context = tx.context();
     let feed = tx.state().root.feed;
     // Nobody knows what a topic has whose record is damaged.
     let mut state = stored.unwrap_or_else(|| TopicState {
         floor: tx.last_revision(),
         ..TopicState::default()
     });
-    if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < moment.time_ms {
+    if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < context.time_ms {
         // While the feed is off, the sweep's cleanup takes no revision, and a backup must not miss it.
         let root = &mut tx.state().root;
         root.revision += 1;
         (root.feed.kept_ms, root.feed.until_ms) = (0, 0);
-        (state.floor, state.closed_ms) = (root.revision, Some(moment.time_ms));
+        (state.floor, state.closed_ms) = (root.revision, Some(context.time_ms));
     }
     let kept_ms = if topic == Topic::BUCKET {
         feed.kept_ms
     } else {
         TOPIC_KEPT_MS
     };
-    let is_young = |record: &Record| record.time_ms.saturating_add(kept_ms) >= moment.time_ms;
+    let is_young = |record: &Record| record.time_ms.saturating_add(kept_ms) >= context.time_ms;
     let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
     let mut is_empty = false;
     let mut is_more = true;
@@ -88,15 +88,15 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
             let due_ms = record.as_ref().map(|record| record.time_ms.saturating_add(kept_ms));
             let young = record.filter(is_young);
             if revision > state.floor && young.is_some() {
-                if !must_free_space(&moment) {
+                if !must_free_space(&context) {
                     is_more = false;
                     break;
                 }
-                tx.state().draft.deleted.dropped_changes += 1;
+                tx.state().write_set.deleted.dropped_changes += 1;
             }
             state.swept = revision;
             swept += 1;
-            lag_ms = due_ms.map_or(lag_ms, |due_ms| moment.time_ms.saturating_sub(due_ms));
+            lag_ms = due_ms.map_or(lag_ms, |due_ms| context.time_ms.saturating_sub(due_ms));
             if !active(Mutant::FeedFloorStays) {
                 state.floor = state.floor.max(revision);
             }
@@ -115,10 +115,10 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
         range.advance(page.next);
         range.records_max = PAGE_RECORDS_MAX;
     }
-    let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < moment.time_ms);
+    let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < context.time_ms);
     let is_gone = is_empty && has_ended && stub.is_none();
     if let Some((name, record)) = stub.filter(|(_, record)| !record.payload.is_empty()) {
-        tx.put(name, header(record.time_ms, moment.wall_ms).into());
+        tx.put(name, header(record.time_ms, context.wall_ms).into());
     }
     if is_gone {
         tx.delete(topic.name());
@@ -139,7 +139,7 @@ impl Tx {
             part: 0,
         };
         let page = self.records(topic, at, 1).await?;
-        let now_ms = self.moment().wall_ms;
+        let now_ms = self.context().wall_ms;
         let is_recent_stub = |stub: &Record| stub.position == at && stub.wall_ms.abs_diff(now_ms) < within_ms;
         Ok(page.records.first().is_some_and(is_recent_stub))
     }

@@ -6,7 +6,7 @@ pub(crate) mod requests;
 
 use bytes::Bytes;
 
-use crate::kv::requests::Request;
+use crate::kv::requests::IdempotentWrite;
 use crate::model::error::{Error, Result};
 use crate::model::head::{Head, Kind};
 use crate::model::limits::{CONDITION_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX};
@@ -134,7 +134,7 @@ async fn change(tx: &Tx, write: Write<'_>, value: Option<Value<'_>>) -> Result<W
     {
         return Err(Error::Malformed);
     }
-    let request = Request::of(write, value);
+    let request = IdempotentWrite::of(write, value);
     if let Some(request) = &request
         && let Some(first) = request.first_result(tx).await?
     {

@@ -16,12 +16,12 @@ use crate::model::job::Replies;
 use crate::model::names::{self, Name};
 use crate::tx::Tx;
 
-pub(crate) struct Request {
+pub(crate) struct IdempotentWrite {
     name: Name,
     fingerprint: u64,
 }
 
-impl Request {
+impl IdempotentWrite {
     /// `None` if the write has no request id.
     pub(crate) fn of(write: Write<'_>, value: Option<Value<'_>>) -> Option<Self> {
         let (key, id) = (write.key, write.request_id);
@@ -57,7 +57,7 @@ impl Request {
         put_number(&mut replies, written.revision << 1);
         let answer = Answer {
             number: self.fingerprint,
-            time_ms: tx.moment().time_ms,
+            time_ms: tx.context().time_ms,
             kind: AnswerKind::Done,
             replies: Replies(replies.into()),
         };

@@ -6,7 +6,7 @@ use crate::model::slots::SlotRange;
 
 /// The circumstances of a job. They stay the same while it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Moment {
+pub struct JobContext {
     /// The group's time, rounded down. Keys expire by it. It may step back a little between leaders.
     pub time_ms: u64,
     /// The leader's calendar, for what clients give or see as a date.
@@ -75,7 +75,7 @@ pub enum Blocking {
     AfterWait,
 }
 
-impl Moment {
+impl JobContext {
     /// The records of a page of background work, which has so many at most.
     pub(crate) fn background_page(&self, records_max: u32) -> u32 {
         self.background_records_max

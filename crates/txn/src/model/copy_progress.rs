@@ -9,7 +9,7 @@ use crate::model::root::Root;
 
 /// What a copy has passed, and what the group has in all.
 #[derive(Clone, Debug, Default)]
-pub struct Progress {
+pub struct CopyProgress {
     generation: u16,
     keys: u64,
     /// The group's size, if it counts that. Otherwise elements are estimated from the share of their hashes.
@@ -25,7 +25,7 @@ pub struct Progress {
     element_place: Option<(u64, u64)>,
 }
 
-impl Progress {
+impl CopyProgress {
     /// For a split, which copies neither the root nor expiries.
     pub(crate) fn of_slots(generation: u16, keys: u64, bytes: Option<u64>) -> Self {
         Self {
@@ -125,7 +125,7 @@ mod tests {
     /// A backlog that rose for an hour would be a finding.
     #[test]
     fn the_estimate_does_not_rise_within_one_large_collection() {
-        let mut progress = Progress::default();
+        let mut progress = CopyProgress::default();
         progress.pass(&names::ROOT, &Root::default().encode());
         for at in 0..100_u64 {
             progress.pass(&names::element(1, 7, &[&at.to_be_bytes()]), &Bytes::new());
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn the_estimate_is_near_what_is_left_with_elements_and_expiries() {
         for (elements, counts_bytes) in [(0, false), (0, true), (20, false), (20, true)] {
-            let (records, mut progress) = (group(elements, counts_bytes), Progress::default());
+            let (records, mut progress) = (group(elements, counts_bytes), CopyProgress::default());
             let all = records.len() as u64;
             for (passed, (name, record)) in (1..).zip(&records) {
                 progress.pass(name, record);

@@ -58,8 +58,8 @@ impl Job {
         } else {
             JobLimits::LARGE.job_bytes
         };
-        let is_sound = (flags_at(&bytes) + 1..=bytes_max).contains(&bytes.len());
-        is_sound.then_some(Self { bytes, key: 0..0 })
+        let is_valid = (flags_at(&bytes) + 1..=bytes_max).contains(&bytes.len());
+        is_valid.then_some(Self { bytes, key: 0..0 })
     }
 
     #[inline]

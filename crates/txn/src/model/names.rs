@@ -12,6 +12,13 @@ use smallvec::SmallVec;
 use crate::model::page::Range;
 use crate::model::slots::slot_of;
 
+#[doc(hidden)]
+#[deprecated = "use `Owner`"]
+pub use self::Owner as Home;
+#[doc(hidden)]
+#[deprecated = "use `owner_of`"]
+pub use self::owner_of as home_of;
+
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 
@@ -19,7 +26,7 @@ pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// The state of a split bucket's group.
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
-pub(crate) const LEDGER: &[u8] = b"\0\0B";
+pub(crate) const TXN_RECORDS: &[u8] = b"\0\0B";
 pub(crate) const NOTES: &[u8] = b"\0\0N";
 /// What a transaction has the groups do to their topics. No such record is ever stored.
 pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
@@ -98,7 +105,7 @@ pub(crate) fn trim_note_at(revision: u64, id: u64) -> Name {
     joined(&note_at(revision, id), &[b"t"])
 }
 
-pub(crate) fn ledger_entry(index: u32) -> Name {
+pub(crate) fn txn_record(index: u32) -> Name {
     joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
 }
 
@@ -174,7 +181,7 @@ pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
 
 /// Which groups of a split bucket have a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum Owner {
     /// The one that owns this slot.
     Slot(u16),
     /// All have the same, such as libraries. Only their [caches of scripts](crate::scripts) may differ.
@@ -183,21 +190,21 @@ pub enum Home {
     Group,
 }
 
-pub fn home_of(name: &[u8]) -> Home {
+pub fn owner_of(name: &[u8]) -> Owner {
     match name {
-        [0, 0, b'L', 0, 0, 0, 0, TIMED_KEYS, _, _, _, _, _, _, _, _, key @ ..] => Home::Slot(slot_of(key)),
-        [0, 0, b'L', ..] => Home::Everywhere,
-        [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Home::Slot(slot_of(&name[23..])),
+        [0, 0, b'L', 0, 0, 0, 0, TIMED_KEYS, _, _, _, _, _, _, _, _, key @ ..] => Owner::Slot(slot_of(key)),
+        [0, 0, b'L', ..] => Owner::Everywhere,
+        [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Owner::Slot(slot_of(&name[23..])),
         [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
-            Home::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
+            Owner::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
         }
-        [0, 0, b'D', 0xff, 0xff, ..] => Home::Everywhere,
-        [0, 0, b'D' | b'E', ..] => Home::Slot(slot_in(name)),
-        [0, 0, ..] | [] | [_] | [_, _] => Home::Group,
-        [_, _, b'H' | b'E', ..] => Home::Slot(slot_in(name)),
-        [_, _, b'X', ..] => name.get(16..).map_or(Home::Group, |key| Home::Slot(slot_of(key))),
-        [_, _, space, ..] if SHARED_SPACES.contains(space) => Home::Everywhere,
-        _ => Home::Slot(slot_in(name)),
+        [0, 0, b'D', 0xff, 0xff, ..] => Owner::Everywhere,
+        [0, 0, b'D' | b'E', ..] => Owner::Slot(slot_in(name)),
+        [0, 0, ..] | [] | [_] | [_, _] => Owner::Group,
+        [_, _, b'H' | b'E', ..] => Owner::Slot(slot_in(name)),
+        [_, _, b'X', ..] => name.get(16..).map_or(Owner::Group, |key| Owner::Slot(slot_of(key))),
+        [_, _, space, ..] if SHARED_SPACES.contains(space) => Owner::Everywhere,
+        _ => Owner::Slot(slot_in(name)),
     }
 }
 
@@ -311,7 +318,7 @@ mod tests {
             split(slot, 1),
             at_slot(b"\0\x07I", slot),
         ] {
-            assert_eq!(home_of(&name), Home::Slot(slot), "{name:?}");
+            assert_eq!(owner_of(&name), Owner::Slot(slot), "{name:?}");
         }
         assert_ne!(id, id_in(slot, 77 + (1 << 50)));
         for name in [
@@ -320,17 +327,10 @@ mod tests {
             start_of(b"\0\x01T"),
             STAMP,
         ] {
-            assert_eq!(home_of(&name), Home::Everywhere, "{name:?}");
+            assert_eq!(owner_of(&name), Owner::Everywhere, "{name:?}");
         }
-        for name in [
-            ROOT,
-            GROUP,
-            answer(1, 2),
-            ledger_entry(1),
-            topic(0),
-            feed_record(0, 1, 2),
-        ] {
-            assert_eq!(home_of(&name), Home::Group, "{name:?}");
+        for name in [ROOT, GROUP, answer(1, 2), txn_record(1), topic(0), feed_record(0, 1, 2)] {
+            assert_eq!(owner_of(&name), Owner::Group, "{name:?}");
         }
     }
 }

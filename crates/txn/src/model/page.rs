@@ -128,10 +128,10 @@ impl Page {
     /// For a page that another node has sent.
     pub(crate) fn fits(&self, range: &Range) -> bool {
         let is_inside = |name: &Name| is_name(name) && range.names().contains(&name);
-        let goes_on = |next: &Name| (&range.start..=&range.end).contains(&next);
+        let continues = |next: &Name| (&range.start..=&range.end).contains(&next);
         self.records.len() <= range.records_max as usize
             && self.records.iter().all(|(name, _)| is_inside(name))
-            && self.next.as_ref().is_none_or(goes_on)
+            && self.next.as_ref().is_none_or(continues)
     }
 
     fn cut(mut self, records_max: usize, direction: Direction) -> Page {

@@ -11,7 +11,7 @@ use crate::model::slots::{SLOTS, SlotRange};
 pub enum Need {
     Slot(u16),
     /// A look at all groups, which need not show one moment.
-    Survey,
+    AllGroups,
     /// Locks on all slots.
     Bucket,
     /// The same, and all groups at one revision.
@@ -43,8 +43,8 @@ impl Redirect {
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|redirect: &Self| match redirect.need {
             Need::Slot(slot) => slot < SLOTS,
-            Need::Range(range) => range.is_sound(),
-            Need::Survey | Need::Bucket | Need::Alignment => true,
+            Need::Range(range) => range.is_valid(),
+            Need::AllGroups | Need::Bucket | Need::Alignment => true,
         })
     }
 }

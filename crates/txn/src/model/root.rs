@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::model::codec::{Reader, put_number};
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
@@ -75,9 +75,9 @@ impl Feed {
 
     /// The date of a change in a split bucket. It is no earlier than that of any change that it depends on, so the
     /// changes up to a date make a consistent state.
-    pub(crate) fn date(&mut self, moment: &Moment) -> u64 {
-        if !moment.is_wall_unsound || self.wall_ms == 0 {
-            self.wall_ms = self.wall_ms.max(moment.wall_ms);
+    pub(crate) fn date(&mut self, context: &JobContext) -> u64 {
+        if !context.is_wall_unsound || self.wall_ms == 0 {
+            self.wall_ms = self.wall_ms.max(context.wall_ms);
         }
         self.wall_ms
     }

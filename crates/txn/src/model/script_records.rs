@@ -44,10 +44,10 @@ impl Script {
     /// The new script in a write of a transaction.
     pub(crate) fn in_write(name: &[u8], record: Option<&Bytes>) -> Option<Self> {
         let record = record.filter(|_| space_of(name) == Some(NEW))?;
-        postcard::from_bytes(record).ok().filter(Self::is_sound)
+        postcard::from_bytes(record).ok().filter(Self::is_valid)
     }
 
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.sha.len() == SHA_BYTES
     }
 }

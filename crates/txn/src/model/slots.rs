@@ -6,6 +6,10 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+#[deprecated = "use `SlotSet`"]
+pub use self::SlotSet as Slots;
+
 pub const SLOTS: u16 = 1 << 14;
 
 /// The slot of a key, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between
@@ -67,7 +71,7 @@ impl SlotRange {
     }
 
     /// True if it has some slots, and no others than there are.
-    pub fn is_sound(self) -> bool {
+    pub fn is_valid(self) -> bool {
         !self.is_empty() && self.end <= SLOTS
     }
 
@@ -85,9 +89,9 @@ impl fmt::Display for SlotRange {
 
 /// A set of slots, as ascending ranges that don't touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Slots(Vec<SlotRange>);
+pub struct SlotSet(Vec<SlotRange>);
 
-impl Slots {
+impl SlotSet {
     pub(crate) fn ranges(&self) -> &[SlotRange] {
         &self.0
     }
@@ -131,19 +135,19 @@ impl Slots {
     }
 
     /// For a set that another node has sent.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let is_ordered = self.0.windows(2).all(|pair| pair[0].end < pair[1].first);
-        is_ordered && !self.0.is_empty() && self.0.iter().all(|range| range.is_sound())
+        is_ordered && !self.0.is_empty() && self.0.iter().all(|range| range.is_valid())
     }
 }
 
-impl From<SlotRange> for Slots {
+impl From<SlotRange> for SlotSet {
     fn from(range: SlotRange) -> Self {
         Self(vec![range])
     }
 }
 
-impl FromIterator<u16> for Slots {
+impl FromIterator<u16> for SlotSet {
     fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
         let (mut sorted, mut ranges) = (Vec::from_iter(slots), Vec::<SlotRange>::new());
         sorted.sort_unstable();
@@ -185,8 +189,8 @@ mod tests {
     proptest! {
         #[test]
         fn sets_behave_as_sets(a in btree_set(0_u16..40, 1..20), b in btree_set(0_u16..40, 1..20), first in 0_u16..40) {
-            let [ranges, others] = [&a, &b].map(|set| Slots::from_iter(set.iter().chain(set).copied()));
-            prop_assert!(ranges.is_sound() && ranges.iter().eq(a.iter().copied()));
+            let [ranges, others] = [&a, &b].map(|set| SlotSet::from_iter(set.iter().chain(set).copied()));
+            prop_assert!(ranges.is_valid() && ranges.iter().eq(a.iter().copied()));
             prop_assert_eq!(ranges.first_shared(&others), a.intersection(&b).next().copied());
             prop_assert_eq!(ranges.around(first).is_some(), a.contains(&first));
             let cut = ranges.within(SlotRange { first, end: first + 9 });

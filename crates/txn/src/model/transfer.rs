@@ -3,14 +3,14 @@
 use bytes::Bytes;
 
 use crate::model::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX};
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::{Range, Write};
 use crate::model::script_records;
 use crate::model::slots::SlotRange;
 
 /// True for a record that travels between groups. Each makes its own index of expiries.
 pub(crate) fn is_shipped(name: &[u8]) -> bool {
-    names::is_name(name) && name[0] != 0xff && names::home_of(name) != Home::Group && !names::is_expiry(name)
+    names::is_name(name) && name[0] != 0xff && names::owner_of(name) != Owner::Group && !names::is_expiry(name)
 }
 
 pub(crate) fn are_shipped(writes: &[Write]) -> bool {
@@ -37,15 +37,15 @@ pub(crate) fn length_of((name, record): &Write) -> usize {
 }
 
 pub(crate) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
-    let is_foreign = matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
+    let is_foreign = matches!(names::owner_of(name), Owner::Slot(slot) if !slots.contains(slot));
     is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
 }
 
 /// All but expiries lie in the order of their slots, so those that stay need not be read.
 pub(crate) fn skip_to(from: Name, slots: SlotRange) -> Name {
-    match (&from[..], names::home_of(&from)) {
+    match (&from[..], names::owner_of(&from)) {
         ([0, 0, ..] | [_, _, b'X', ..], _) => from,
-        (_, Home::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
+        (_, Owner::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
         _ => from,
     }
 }
@@ -53,5 +53,5 @@ pub(crate) fn skip_to(from: Name, slots: SlotRange) -> Name {
 /// True for a record that must be the same in all groups.
 pub(crate) fn is_shared(name: &[u8]) -> bool {
     let is_timed_key = name.starts_with(&names::lasting(names::TIMED_KEYS, b""));
-    is_shipped(name) && names::home_of(name) == Home::Everywhere && !script_records::is_cached(name) && !is_timed_key
+    is_shipped(name) && names::owner_of(name) == Owner::Everywhere && !script_records::is_cached(name) && !is_timed_key
 }

@@ -11,7 +11,7 @@ use crate::model::feed::calls::Refusal;
 use crate::model::feed::records::{FEED_SIGNAL, Position, Record, Topic};
 use crate::model::head::{Head, retimed};
 use crate::model::limits::PAGE_RECORDS_MAX;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
 use crate::model::root::{Restored, Root};
 use crate::model::transfer::is_shipped;
@@ -39,13 +39,13 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
         }
     }
     // A full disk may take no entry, and reads would wait behind it.
-    if !tx.moment().is_full {
+    if !tx.context().is_full {
         checkpoints::raise(tx, revision_min);
     }
     let (slots, revision) = (tx.slots(), tx.last_revision());
     let mut closed = tx.state().closed();
     if revision <= after {
-        tx.state().draft.waits.push(FEED_SIGNAL);
+        tx.state().write_set.waits.push(FEED_SIGNAL);
     }
     let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
     'pages: while next.revision <= closed {
@@ -85,18 +85,18 @@ pub(crate) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {
         };
     }
     let mut page = language::page(tx, from).await;
-    page.records.retain(|(name, _)| match names::home_of(name) {
-        Home::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
-        home => home == Home::Everywhere && first == 0,
+    page.records.retain(|(name, _)| match names::owner_of(name) {
+        Owner::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
+        owner => owner == Owner::Everywhere && first == 0,
     });
     Reply::Page(page, own.end)
 }
 
 pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
     let own = state.group().slots();
-    let is_foreign = |(name, _): &Write| matches!(names::home_of(name), Home::Slot(slot) if !own.contains(slot));
+    let is_foreign = |(name, _): &Write| matches!(names::owner_of(name), Owner::Slot(slot) if !own.contains(slot));
     match is_due(&state.root, stage) {
-        _ if state.moment.is_full => return Reply::Refused(Refusal::DiskFull),
+        _ if state.context.is_full => return Reply::Refused(Refusal::DiskFull),
         _ if writes.iter().any(is_foreign) => return Reply::Moved(own.end),
         Err(refusal) => return Reply::Refused(refusal),
         Ok(false) => return Reply::Done,
@@ -108,7 +108,7 @@ pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
             let (generation, key) = (names::generation_of(&name), &name[8..]);
             name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
         }
-        state.draft.write(name, record);
+        state.write_set.write(name, record);
     }
     Reply::Done
 }
@@ -126,11 +126,11 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
     (state.root.restored.stage, state.root.flushes, state.root.bytes) = (REBUILDING, flushes, None);
-    let (time_ms, wall_ms) = (state.moment.time_ms, state.moment.wall_ms);
+    let (time_ms, wall_ms) = (state.context.time_ms, state.context.wall_ms);
     for (name, record) in page.records {
         let is_flushed = ![0, state.root.generation()].contains(&names::generation_of(&name));
         if is_flushed && !active(Mutant::RestoreCountsFlushed) {
-            state.draft.write(name, None);
+            state.write_set.write(name, None);
         } else if names::is_head(&name) {
             keys += 1;
             let record = retimed(&name, record, |expiry| {
@@ -138,7 +138,7 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
             });
             if let Some(expiry) = Head::decode(&record).and_then(|head| head.expiry) {
                 state.replace_expiry(&name[8..], None, Some(expiry.at_ms));
-                state.draft.write(name, Some(record));
+                state.write_set.write(name, Some(record));
             }
         }
     }
@@ -148,7 +148,7 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
     }
     let revision_min = revision + RESTORE_STEP;
     let root = Root {
-        revision: revision_min + state.moment.revision_min,
+        revision: revision_min + state.context.revision_min,
         keys,
         flushes_swept: flushes,
         restored: Restored {

@@ -16,7 +16,7 @@ use crate::model::feed::records::FEED_SIGNAL;
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
-use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
@@ -35,7 +35,7 @@ const DELETED_MAX: u32 = 4;
 
 /// What a leader remembers for its term. A new one takes its group for just changed.
 #[derive(Default)]
-struct Progress {
+struct CheckpointState {
     /// The revisions after `changed` up to `raised` were skipped.
     pub changed: Cell<u64>,
     raised: Cell<u64>,
@@ -49,12 +49,12 @@ struct Progress {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredCheckpoint {
     pub start: u64,
     time_ms: u64,
 }
 
-impl Progress {
+impl CheckpointState {
     pub(crate) fn changed(&self, revision: u64) -> u64 {
         if revision == self.raised.get() {
             self.changed.get()
@@ -66,13 +66,13 @@ impl Progress {
 
 /// Skips to a revision, which wakes the feed's readers.
 pub(crate) fn raise(tx: &Tx, revision: u64) {
-    let progress = tx.memo::<Progress>();
+    let memo = tx.memo::<CheckpointState>();
     let state = &mut *tx.state();
     if revision > state.root.revision {
-        progress.changed.set(progress.changed(state.root.revision));
-        progress.raised.set(revision);
+        memo.changed.set(memo.changed(state.root.revision));
+        memo.raised.set(revision);
         state.root.revision = revision;
-        state.draft.plain_signals.push(FEED_SIGNAL);
+        state.write_set.plain_signals.push(FEED_SIGNAL);
         if active(Mutant::CloseUnlogged) {
             state.stored_root = Some(state.root);
         }
@@ -81,25 +81,27 @@ pub(crate) fn raise(tx: &Tx, revision: u64) {
 
 /// A transaction may be applied at a revision that the group has skipped since it granted the lock.
 pub(crate) fn on_transaction(tx: &Tx, revision: u64) {
-    tx.memo::<Progress>().changed.update(|changed| changed.max(revision));
+    tx.memo::<CheckpointState>()
+        .changed
+        .update(|changed| changed.max(revision));
 }
 
 pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
-    let (moment, revision) = (tx.moment(), tx.last_revision());
+    let (context, revision) = (tx.context(), tx.last_revision());
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
     // A renewal is a write too: whoever gets an answer relies on the feed for `kept_ms` from now.
     let must_write = alignment.kept_ms > 0 || alignment.revision_min > revision || alignment.checkpoint.is_some();
     let is_barred = turns_feed_on && bars_feed(tx, revision);
-    if is_barred || tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
+    if is_barred || tx.state().awaits_slots() || (context.is_full && must_write && context.majority_has_room) {
         return Ok(Reply::Busy);
-    } else if moment.is_full && must_write {
+    } else if context.is_full && must_write {
         return Ok(Reply::Refused(Refusal::DiskFull));
     }
     // A full disk may take no entry, and reads would wait behind it.
-    if !moment.is_full {
+    if !context.is_full {
         tx.keep_feed(alignment.kept_ms, revision).await?;
     }
-    let (slots, progress) = (tx.slots(), tx.memo::<Progress>());
+    let (slots, memo) = (tx.slots(), tx.memo::<CheckpointState>());
     if let Some(checkpoint) = alignment.checkpoint.filter(|_| slots.first == 0) {
         store(tx, checkpoint).await;
     }
@@ -110,15 +112,15 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     let floor = tx.feed_floor().await?.unwrap_or(0);
     raise(tx, alignment.revision_min);
     if let Some(checkpoint) = alignment.checkpoint {
-        progress.covered.update(|covered| covered.max(checkpoint.start));
-        progress.asks_at_ms.set(0);
+        memo.covered.update(|covered| covered.max(checkpoint.start));
+        memo.asks_at_ms.set(0);
     }
     let state = &mut *tx.state();
-    Ok(Reply::Standing(Standing {
+    Ok(Reply::Revisions(GroupRevisions {
         slots,
         revision: state.root.revision,
         closed: state.closed(),
-        changed: progress.changed(state.root.revision),
+        changed: memo.changed(state.root.revision),
         floor,
         latest,
     }))
@@ -129,14 +131,14 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
 fn bars_feed(tx: &Tx, revision: u64) -> bool {
     let state = &mut *tx.state();
     let group = state.group();
-    group.ledger.bars_feed() || group.locks.has_writer_below(group.slots(), revision)
+    group.prepared_txns.bars_feed() || group.locks.has_writer_below(group.slots(), revision)
 }
 
 fn name_of(since: u64) -> Name {
     names::feed_record(TOPIC, since, 0)
 }
 
-fn read(name: &[u8], record: &[u8]) -> Option<(u64, Stored)> {
+fn read(name: &[u8], record: &[u8]) -> Option<(u64, StoredCheckpoint)> {
     Some((names::split_feed_record(name)?.0, decode(record)?))
 }
 
@@ -144,7 +146,7 @@ fn read(name: &[u8], record: &[u8]) -> Option<(u64, Stored)> {
 pub(crate) async fn find(tx: &Tx, revision: u64) -> Checkpoint {
     let mut walk = Walk::backwards(name_of(0), name_of(revision + 1), 1);
     while let Some((name, record)) = walk.next(tx).await {
-        if let Some((since, Stored { start, .. })) = read(&name, &record) {
+        if let Some((since, StoredCheckpoint { start, .. })) = read(&name, &record) {
             return Checkpoint { since, start };
         }
     }
@@ -155,9 +157,9 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
     if find(tx, since).await.start >= start {
         return;
     }
-    let (time_ms, progress) = (tx.moment().time_ms, tx.memo::<Progress>());
+    let (time_ms, memo) = (tx.context().time_ms, tx.memo::<CheckpointState>());
     let kept_ms = tx.state().root.feed.kept_ms.max(KEPT_MS_MIN);
-    let mut walk = Walk::new(name_of(progress.oldest.get()), name_of(since), DELETED_MAX + 1);
+    let mut walk = Walk::new(name_of(memo.oldest.get()), name_of(since), DELETED_MAX + 1);
     let mut earlier = None;
     for _ in 0..=DELETED_MAX {
         let Some((name, record)) = walk.next(tx).await else {
@@ -170,23 +172,21 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
         }
         if let Some(earlier) = earlier.replace(name) {
             tx.delete(earlier);
-            progress
-                .oldest
-                .update(|oldest| stored.map_or(oldest, |(since, _)| since));
+            memo.oldest.update(|oldest| stored.map_or(oldest, |(since, _)| since));
         }
     }
-    tx.put(name_of(since), encode(&Stored { start, time_ms }));
+    tx.put(name_of(since), encode(&StoredCheckpoint { start, time_ms }));
 }
 
 /// Limits the rate of checkpoints, however many groups ask for them.
 pub(crate) fn take_turn(tx: &Tx) -> Reply {
-    let (now_ms, progress) = (tx.moment().time_ms, tx.memo::<Progress>());
-    tx.state().draft.is_provisional = true;
-    let until_ms = progress.turns_until_ms.get().max(now_ms) + EVERY_MS;
+    let (now_ms, memo) = (tx.context().time_ms, tx.memo::<CheckpointState>());
+    tx.state().write_set.is_provisional = true;
+    let until_ms = memo.turns_until_ms.get().max(now_ms) + EVERY_MS;
     if until_ms - now_ms > BURST * EVERY_MS {
         return Reply::Busy;
     }
-    progress.turns_until_ms.set(until_ms);
+    memo.turns_until_ms.set(until_ms);
     Reply::Done
 }
 
@@ -196,15 +196,17 @@ pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     if !tx.is_split() || !tx.state().root.feed.is_on() {
         return false;
     }
-    let (moment, progress) = (tx.moment(), tx.memo::<Progress>());
-    let is_uncovered = progress.changed(tx.last_revision()) > progress.covered.get();
-    is_uncovered && moment.time_ms >= progress.asks_at_ms.get() && moment.has_split_recovery && !moment.may_split
+    let (context, memo) = (tx.context(), tx.memo::<CheckpointState>());
+    let is_uncovered = memo.changed(tx.last_revision()) > memo.covered.get();
+    is_uncovered && context.time_ms >= memo.asks_at_ms.get() && context.has_split_recovery && !context.may_split
 }
 
 /// A part of the sweep.
 pub(crate) fn ask_for_checkpoint(tx: &Tx) {
     if wants_checkpoint(tx) {
-        tx.memo::<Progress>().asks_at_ms.set(tx.moment().time_ms + EVERY_MS / 2);
+        tx.memo::<CheckpointState>()
+            .asks_at_ms
+            .set(tx.context().time_ms + EVERY_MS / 2);
         tx.run_apart(Call::Checkpoint.job());
     }
 }

@@ -18,17 +18,17 @@ use crate::model::statistics::Statistics;
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::Effects;
 use crate::protocol::grant::{Appendix, Grant, GroupSize};
-use crate::protocol::locks::{GroupNumber, Held, Mode, TxnId, Wanted};
+use crate::protocol::locks::{GroupNumber, LockHandle, LockMode, LockRequest, TxnId};
 use crate::protocol::requests::{Reads, Reply};
 use crate::scripts;
 use crate::state::group::locks::Lock;
-use crate::state::group::prepared::{Decision, Entry};
+use crate::state::group::prepared::{Decision, TxnRecord};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
+pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     // Nothing can be evicted from slots that are locked, so a writer's room is made first.
-    if wanted.mode == Mode::Exclusive && tx.state().has_size() {
+    if wanted.mode == LockMode::Exclusive && tx.state().has_size() {
         Box::pin(make_room(tx)).await;
         tx.settle();
     }
@@ -51,9 +51,9 @@ pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
         bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
         heads.push((name, record));
     }
-    let Wanted { mode, slots, .. } = wanted;
+    let LockRequest { mode, slots, .. } = wanted;
     let has_group = slots.ranges() == [tx.state().group().slots()];
-    let statistics = if has_group && mode != Mode::Exclusive {
+    let statistics = if has_group && mode != LockMode::Exclusive {
         tx.own_statistics().await
     } else {
         let keys = tx.state().own_keys();
@@ -71,12 +71,12 @@ pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
         revision: state.root.revision,
         revision_min: state.revision_min(),
         deleted,
-        time_ms: state.moment.time_ms,
+        time_ms: state.context.time_ms,
         flushes: state.root.flushes,
         flushes_swept: state.root.flushes_swept,
         expiry_held_until_ms: state.root.expiry_held_until_ms,
         wall_ms: state.root.feed.wall_ms,
-        is_full: state.moment.is_full,
+        is_full: state.context.is_full,
         is_behind: state.scope.group().is_some_and(|group| group.is_behind),
         is_unaligned: state.is_unaligned(),
         statistics,
@@ -86,7 +86,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
             deletions,
             size: size_bytes.map(|bytes| GroupSize { bytes, bytes_max }),
             is_out_of_room,
-            has_feed: state.moment.has_split_recovery && state.root.feed.is_on(),
+            has_feed: state.context.has_split_recovery && state.root.feed.is_on(),
             calendar_shift_ms: state.root.calendar_shift_ms,
         },
     }))
@@ -97,7 +97,7 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
     let classes = keys.iter().map(|key| state.root.class(key));
     let lasts = classes.map(|class| (class, state.deletions.last(class)));
     let later = lasts.filter(|(_, last)| *last > state.deletions.any);
-    if state.moment.has_split_recovery {
+    if state.context.has_split_recovery {
         (state.deletions.any, later.collect())
     } else {
         let latest = later.map(|(_, last)| last).max();
@@ -106,10 +106,10 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
 }
 
 /// Answers the ticket.
-pub(crate) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
+pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) -> std::result::Result<u64, Reply> {
     let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
-    state.draft.is_provisional = true;
-    let (now_ms, node, floor) = (state.moment.time_ms, state.moment.asker.node, state.root.revision);
+    state.write_set.is_provisional = true;
+    let (now_ms, node, floor) = (state.context.time_ms, state.context.asker.node, state.root.revision);
     let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
     let group = state.scope.group_mut().expect("the job runs in a group");
     group.locks.waiters.remove(&txn);
@@ -132,14 +132,14 @@ pub(crate) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std:
     } else if own.covers(slots.bounds()) {
         group.locks.request(wanted, node, now_ms)
     } else {
-        group.locks.release(txn, &mut state.draft.plain_signals);
+        group.locks.release(txn, &mut state.write_set.plain_signals);
         // The asker changes its map, so the handover must be committed.
-        state.draft.is_provisional = active(Mutant::MovedBeforeCommit);
+        state.write_set.is_provisional = active(Mutant::MovedBeforeCommit);
         return Err(Reply::Moved(own.end));
     };
     match obstacle {
-        Some(slot) if state.moment.may_wait => state.draft.waits.push(group.locks.signal_of(slot)),
-        Some(_) => group.locks.release(txn, &mut state.draft.plain_signals),
+        Some(slot) if state.context.may_wait => state.write_set.waits.push(group.locks.signal_of(slot)),
+        Some(_) => group.locks.release(txn, &mut state.write_set.plain_signals),
         None => {
             let lock = Lock {
                 ticket,
@@ -159,7 +159,7 @@ pub(crate) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std:
     Err(Reply::Busy)
 }
 
-pub(crate) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
+pub(crate) async fn get(tx: &Tx, held: LockHandle, name: &Name) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
     }
@@ -167,11 +167,11 @@ pub(crate) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
 }
 
 pub(crate) async fn peek(tx: &Tx, name: &Name) -> Reply {
-    tx.state().draft.is_provisional = true;
+    tx.state().write_set.is_provisional = true;
     Reply::Record(tx.get(name).await)
 }
 
-pub(crate) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
+pub(crate) async fn scan(tx: &Tx, held: LockHandle, range: Range) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
     }
@@ -180,45 +180,45 @@ pub(crate) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
 }
 
 pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {
-    state.draft.is_provisional = true;
+    state.write_set.is_provisional = true;
     // No ticket fits, and none is needed.
-    state.lock_of(Held { txn, ticket: 0 });
+    state.lock_of(LockHandle { txn, ticket: 0 });
     Reply::Done
 }
 
-pub(crate) fn confirm(state: &mut State, held: Held) -> Reply {
+pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
     if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
         return Reply::Lost;
     }
-    state.draft.is_provisional |= active(Mutant::ConfirmsAlone);
+    state.write_set.is_provisional |= active(Mutant::ConfirmsAlone);
     state.unlock(held.txn);
     Reply::Done
 }
 
 /// Nothing comes between the unlocking and the wait, so no element is missed. When it runs again, the lock is gone.
-pub(crate) fn wait(state: &mut State, held: Held, signals: Vec<Bytes>) -> Reply {
-    state.draft.is_provisional = true;
+pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> Reply {
+    state.write_set.is_provisional = true;
     if confirm(state, held) == Reply::Done {
-        state.draft.waits = signals;
+        state.write_set.waits = signals;
     }
     Reply::Done
 }
 
-pub(crate) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects: Effects) -> Reply {
-    state.draft.is_provisional = active(Mutant::YesBeforeCommit);
+pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber, effects: Effects) -> Reply {
+    state.write_set.is_provisional = active(Mutant::YesBeforeCommit);
     if active(Mutant::PrepareWithoutLock) && !state.group().locks.held.contains_key(&held.txn) {
-        let wanted = Wanted {
+        let wanted = LockRequest {
             txn: held.txn,
-            mode: Mode::Exclusive,
+            mode: LockMode::Exclusive,
             slots: state.group().slots().into(),
             age_ms: 0,
             round: 0,
         };
         drop(take_lock(state, &wanted, held.ticket));
-        state.draft.is_provisional = false;
+        state.write_set.is_provisional = false;
     }
     let fits = effects.fit(state);
-    let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == Mode::Exclusive) else {
+    let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == LockMode::Exclusive) else {
         return Reply::Lost;
     };
     if lock.prepared.is_none() {
@@ -226,24 +226,24 @@ pub(crate) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects:
             return Reply::Lost;
         }
         let (slots, floor) = (lock.slots.clone(), lock.floor);
-        let index = state.group().ledger.take_index();
-        state.group().ledger.note_size(index, &effects);
-        let entry = Entry::Prepared {
+        let index = state.group().prepared_txns.take_index();
+        state.group().prepared_txns.note_size(index, &effects);
+        let entry = TxnRecord::Prepared {
             held,
-            home,
+            primary,
             slots,
             floor,
             effects,
         };
-        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
-        state.lock_of(held).expect("it is still there").prepared = Some((home, index));
+        state.write_set.write(names::txn_record(index), Some(entry.encode()));
+        state.lock_of(held).expect("it is still there").prepared = Some((primary, index));
     }
     Reply::Done
 }
 
-pub(crate) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
+pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
     let first_slot = match tx.state().lock_of(held) {
-        Some(lock) if lock.mode == Mode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
+        Some(lock) if lock.mode == LockMode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
         None if active(Mutant::DecideWithoutLock) => 0,
         _ => return Ok(Reply::Lost),
     };
@@ -253,40 +253,40 @@ pub(crate) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effect
     apply(tx, effects, first_slot).await?;
     let (state, txn) = (&mut *tx.state(), held.txn);
     if !others.is_empty() {
-        let (told_ms, ledger) = (state.moment.time_ms, &mut state.group().ledger);
+        let (told_ms, prepared_txns) = (state.context.time_ms, &mut state.group().prepared_txns);
         let (index, entry) = (
-            ledger.take_index(),
-            Entry::Decided {
+            prepared_txns.take_index(),
+            TxnRecord::Decided {
                 txn,
                 others: others.clone(),
             },
         );
-        ledger.decisions.insert(txn, Decision { index, others, told_ms });
-        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
+        prepared_txns.decisions.insert(txn, Decision { index, others, told_ms });
+        state.write_set.write(names::txn_record(index), Some(entry.encode()));
     }
     state.unlock(txn);
-    state.draft.is_provisional = active(Mutant::ToldBeforeCommit);
+    state.write_set.is_provisional = active(Mutant::ToldBeforeCommit);
     Ok(Reply::Done)
 }
 
 pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
     let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
     if let Some((_, index)) = prepared {
-        let name = names::ledger_entry(index);
+        let name = names::txn_record(index);
         if is_committed {
-            let entry = tx.get(&name).await.and_then(|record| Entry::decode(&record));
-            let Some(Entry::Prepared { slots, effects, .. }) = entry else {
+            let entry = tx.get(&name).await.and_then(|record| TxnRecord::decode(&record));
+            let Some(TxnRecord::Prepared { slots, effects, .. }) = entry else {
                 return Err(Error::Damaged);
             };
             apply(tx, effects, slots.bounds().first).await?;
         }
         tx.delete(name);
-        tx.state().group().ledger.free_index(index);
+        tx.state().group().prepared_txns.free_index(index);
     }
     let state = &mut *tx.state();
     state.unlock(txn);
     // Nobody waits for an abort.
-    state.draft.is_provisional = !is_committed || active(Mutant::AppliedBeforeCommit);
+    state.write_set.is_provisional = !is_committed || active(Mutant::AppliedBeforeCommit);
     Ok(Reply::Done)
 }
 
@@ -297,22 +297,22 @@ async fn apply(tx: &Tx, mut effects: Effects, first_slot: u16) -> Result<()> {
 
 pub(crate) fn outcome(state: &mut State, txn: TxnId) -> Reply {
     let group = state.group();
-    if group.ledger.decisions.contains_key(&txn) {
+    if group.prepared_txns.decisions.contains_key(&txn) {
         Reply::Done
     } else if group.locks.held.contains_key(&txn) && !active(Mutant::RunningIsAborted) {
         Reply::Busy
     } else {
-        state.draft.is_provisional = active(Mutant::AbortUnconfirmed);
+        state.write_set.is_provisional = active(Mutant::AbortUnconfirmed);
         Reply::Lost
     }
 }
 
 pub(crate) fn forget(state: &mut State, txn: TxnId) -> Reply {
-    state.draft.is_provisional = true;
-    let ledger = &mut state.group().ledger;
-    if let Some(Decision { index, .. }) = ledger.decisions.remove(&txn) {
-        ledger.free_index(index);
-        state.draft.write(names::ledger_entry(index), None);
+    state.write_set.is_provisional = true;
+    let prepared_txns = &mut state.group().prepared_txns;
+    if let Some(Decision { index, .. }) = prepared_txns.decisions.remove(&txn) {
+        prepared_txns.free_index(index);
+        state.write_set.write(names::txn_record(index), None);
     }
     Reply::Done
 }

@@ -23,12 +23,12 @@ impl Effects {
     /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
     pub(crate) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
         checkpoints::on_transaction(tx, self.revision);
-        let may_align = !tx.moment().has_split_recovery || self.signals.contains(&RECONCILED);
+        let may_align = !tx.context().has_split_recovery || self.signals.contains(&RECONCILED);
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
             let (revision, part) = (self.revision, Position::OF_TRANSACTION | (u32::from(first_slot) << 16));
-            state.draft.fed.fixed = Some((Position { revision, part }, self.wall_ms));
+            state.write_set.feed_buffer.fixed = Some((Position { revision, part }, self.wall_ms));
             if (state.root.feed.is_on() || self.feed_kept_ms > 0) && !active(Mutant::DateNotRaised) {
                 state.root.feed.wall_ms = state.root.feed.wall_ms.max(self.wall_ms);
             }
@@ -41,7 +41,9 @@ impl Effects {
             if let Some(until_ms) = self.expiry_held_until_ms {
                 state.root.expiry_held_until_ms = until_ms;
             }
-            self.signals.into_iter().for_each(|signal| state.draft.signal(signal));
+            self.signals
+                .into_iter()
+                .for_each(|signal| state.write_set.signal(signal));
         }
         for (name, record) in self.writes {
             if name.starts_with(names::TOPIC_CHANGES) {
@@ -56,9 +58,9 @@ impl Effects {
         // A transaction that was prepared before the rescue has a lower revision, and knows nothing of it.
         let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
         if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
-            state.group().stored.aligned_min = state.moment.revision_min;
+            state.group().stored.aligned_min = state.context.revision_min;
             state.save_group();
-            state.draft.wakes_all = true;
+            state.write_set.wakes_all = true;
         }
         Ok(())
     }
@@ -79,7 +81,7 @@ impl State {
             self.on_slotted_note(&name);
         } else if name.starts_with(names::ANSWERS) {
             // The sweep goes by this group's time.
-            let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.moment.time_ms);
+            let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.context.time_ms);
             let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
             record = answer.map(|answer| {
                 let time_ms = time_ms.unwrap_or(answer.time_ms);
@@ -90,6 +92,6 @@ impl State {
             let lowest = &mut self.group().lowest_timed_key;
             *lowest = Some(lowest.as_ref().map_or(&name, |lowest| lowest.min(&name)).clone());
         }
-        self.draft.write(name, record);
+        self.write_set.write(name, record);
     }
 }

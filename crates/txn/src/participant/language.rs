@@ -30,12 +30,12 @@ impl Language for GroupLanguage {
         tx.state().scope.group().ok_or(Error::Unreadable)?;
         {
             let state = &mut *tx.state();
-            state.draft.is_unchecked = true;
+            state.write_set.is_unchecked = true;
             // What is prepared must be applied. Its coordinator has kept it within the limits.
-            state.moment.limits.writes_bytes = usize::MAX;
+            state.context.limits.writes_bytes = usize::MAX;
         }
         let reply = serve(&tx, request).await?;
-        tx.state().draft.replies = reply.to_bytes().into();
+        tx.state().write_set.replies = reply.to_bytes().into();
         Ok(())
     }
 
@@ -53,15 +53,15 @@ async fn serve(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Renew(txn) => commit::renew(&mut tx.state(), txn),
         Request::Confirm(held) => commit::confirm(&mut tx.state(), held),
         Request::Await(held, signals) => commit::wait(&mut tx.state(), held, signals),
-        Request::AwaitTurn(held, place) => turns::wait(tx, held, place).await,
+        Request::AwaitTurn(held, position) => turns::wait(tx, held, position).await,
         Request::LockInTurn {
             wanted,
             reads,
-            place,
+            position,
             queues,
-        } => Box::pin(turns::lock(tx, wanted, reads, place, queues)).await,
+        } => Box::pin(turns::lock(tx, wanted, reads, position, queues)).await,
         Request::Leave(rank) => turns::leave(&mut tx.state(), rank),
-        Request::Prepare { held, home, effects } => commit::prepare(&mut tx.state(), held, home, effects),
+        Request::Prepare { held, primary, effects } => commit::prepare(&mut tx.state(), held, primary, effects),
         Request::Decide { held, others, effects } => commit::decide(tx, held, others, effects).await?,
         Request::End { txn, is_committed } => commit::end(tx, txn, is_committed).await?,
         Request::Outcome(txn) => commit::outcome(&mut tx.state(), txn),

@@ -4,11 +4,11 @@ use crate::model::error::{Error, Result};
 use crate::model::names;
 use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::state::group::Group;
-use crate::state::group::locks::{Lock, Locks};
-use crate::state::group::prepared::{Decision, Entry, Ledger};
-use crate::state::group::record::Stored;
+use crate::state::group::locks::{Lock, LockTable};
+use crate::state::group::prepared::{Decision, PreparedTransactions, TxnRecord};
+use crate::state::group::record::GroupRecord;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
@@ -16,18 +16,18 @@ use crate::tx::walk::Walk;
 /// Reads the group's records, once in a term and before any job. A bucket that turns out to be whole has none.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let stored = match tx.get(&names::GROUP).await {
-        Some(record) => Stored::decode(&record),
-        None if tx.moment().split.is_none() => return Ok(()),
-        None => Some(Stored::default()),
+        Some(record) => GroupRecord::decode(&record),
+        None if tx.context().split.is_none() => return Ok(()),
+        None => Some(GroupRecord::default()),
     };
-    let is_sound = |stored: &Stored| stored.slots.is_sound() || stored.slots == SlotRange::default();
+    let is_valid = |stored: &GroupRecord| stored.slots.is_valid() || stored.slots == SlotRange::default();
     let mut group = Group {
-        stored: stored.filter(is_sound).ok_or(Error::Damaged)?,
+        stored: stored.filter(is_valid).ok_or(Error::Damaged)?,
         ..Group::default()
     };
     // A stale read minds no lock.
-    if !tx.moment().keeps_expired {
-        group.ledger = Ledger::read(tx, &mut group.locks).await?;
+    if !tx.context().keeps_expired {
+        group.prepared_txns = PreparedTransactions::read(tx, &mut group.locks).await?;
     }
     let state = &mut *tx.state();
     state.scope = Scope::Group(Box::new(group));
@@ -35,24 +35,24 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     Ok(())
 }
 
-impl Ledger {
+impl PreparedTransactions {
     /// Locks the slots of all that is prepared.
-    pub(crate) async fn read(tx: &Tx, locks: &mut Locks) -> Result<Self> {
-        let (mut ledger, mut entries) = (Self::default(), Walk::under(names::LEDGER, 16));
+    pub(crate) async fn read(tx: &Tx, locks: &mut LockTable) -> Result<Self> {
+        let (mut prepared_txns, mut entries) = (Self::default(), Walk::under(names::TXN_RECORDS, 16));
         while let Some((name, record)) = entries.next(tx).await {
             let index = name.last_chunk().map(|index| u32::from_be_bytes(*index));
             let (index, entry) =
-                (index.filter(|index| *index < 1 << 24).zip(Entry::decode(&record))).ok_or(Error::Damaged)?;
-            ledger.free.extend(ledger.end..index);
-            ledger.end = index + 1;
-            if let Entry::Prepared { effects, .. } = &entry {
-                ledger.note_size(index, effects);
+                (index.filter(|index| *index < 1 << 24).zip(TxnRecord::decode(&record))).ok_or(Error::Damaged)?;
+            prepared_txns.free.extend(prepared_txns.end..index);
+            prepared_txns.end = index + 1;
+            if let TxnRecord::Prepared { effects, .. } = &entry {
+                prepared_txns.note_size(index, effects);
             }
             match entry {
-                Entry::Prepared { .. } if active(Mutant::PreparedNotRelocked) => {}
-                Entry::Prepared {
+                TxnRecord::Prepared { .. } if active(Mutant::PreparedNotRelocked) => {}
+                TxnRecord::Prepared {
                     held,
-                    home,
+                    primary,
                     slots,
                     floor,
                     ..
@@ -60,22 +60,22 @@ impl Ledger {
                     held.txn,
                     Lock {
                         ticket: held.ticket,
-                        mode: Mode::Exclusive,
+                        mode: LockMode::Exclusive,
                         slots,
                         floor,
                         heard_ms: 0,
-                        prepared: Some((home, index)),
+                        prepared: Some((primary, index)),
                         arrival: 0,
                         round: 0,
                         node: 0,
                     },
                 ),
-                Entry::Decided { txn, others } => {
+                TxnRecord::Decided { txn, others } => {
                     let told_ms = 0;
-                    ledger.decisions.insert(txn, Decision { index, others, told_ms });
+                    prepared_txns.decisions.insert(txn, Decision { index, others, told_ms });
                 }
             }
         }
-        Ok(ledger)
+        Ok(prepared_txns)
     }
 }

@@ -1,41 +1,42 @@
 //! Deletes the records of slots that a split has moved to another group.
 
-use crate::model::names::{self, Home};
+use crate::model::names::{self, Owner};
 use crate::model::transfer::slotted_from;
 use crate::tx::Tx;
 
 /// Deletes a page of the records whose slots have left, unless they are kept; true if more is due. It must be the last
 /// part of its job.
-pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
+pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     let (slots, from) = match tx.state().scope.group() {
-        Some(group) if group.stored.has_leftovers => (group.slots(), group.leftovers_from.clone()),
+        Some(group) if group.stored.has_orphaned_range => (group.slots(), group.orphaned_from.clone()),
         _ => return false,
     };
     let (mut range, after) = slotted_from(from);
-    range.records_max = tx.moment().background_page(range.records_max);
+    range.records_max = tx.context().background_page(range.records_max);
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
     // They have not changed: another group has them.
     state.settle();
-    state.draft.fed.is_on = false;
+    state.write_set.feed_buffer.is_on = false;
     let (mut keys, mut bytes) = (0, 0);
     for (name, record) in page.records {
-        if matches!(names::home_of(&name), Home::Slot(slot) if !slots.contains(slot) && !state.group().keeps(slot)) {
+        if matches!(names::owner_of(&name), Owner::Slot(slot) if !slots.contains(slot) && !state.group().retains(slot))
+        {
             keys += u64::from(names::is_head(&name) && names::generation_of(&name) == state.root.generation());
             if names::has_weight(&name, state.root.generation()) {
                 bytes += (name.len() + record.len()) as u64;
             }
-            state.draft.write(name, None);
+            state.write_set.write(name, None);
         }
     }
     state.root.keys = state.root.keys.saturating_sub(keys);
     let (group, next) = (state.group(), page.next.or(after));
-    group.stored.left_keys.0 = group.stored.left_keys.0.saturating_sub(keys);
-    if let Some(leftovers) = &mut group.leftovers {
-        leftovers.bytes = leftovers.bytes.saturating_sub(bytes);
+    group.stored.orphaned_keys.0 = group.stored.orphaned_keys.0.saturating_sub(keys);
+    if let Some(orphaned_range) = &mut group.orphaned_range {
+        orphaned_range.bytes = orphaned_range.bytes.saturating_sub(bytes);
     }
-    (group.stored.has_leftovers, group.leftovers_from) = (next.is_some(), next.unwrap_or_default());
-    if keys > 0 || !group.stored.has_leftovers {
+    (group.stored.has_orphaned_range, group.orphaned_from) = (next.is_some(), next.unwrap_or_default());
+    if keys > 0 || !group.stored.has_orphaned_range {
         state.save_group();
     }
     true

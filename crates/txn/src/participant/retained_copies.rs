@@ -5,14 +5,14 @@
 
 use crate::feed::language::RESTORE_STEP;
 use crate::model::error::Result;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::slots::SlotRange;
 use crate::model::transfer::{is_copied, skip_to, slotted_from};
 use crate::mutants::{Mutant, active};
 use crate::participant::split::inherit;
 use crate::protocol::requests::Reply;
 use crate::protocol::split::{Offer, Piece};
-use crate::state::group::Leftovers;
+use crate::state::group::OrphanedRange;
 use crate::state::group::record::UNALIGNED;
 use crate::state::leader::State;
 use crate::tx::Tx;
@@ -21,17 +21,20 @@ impl State {
     /// Leaves the copy that begins at this slot to the sweep. The caller saves the group's record.
     pub(crate) fn release_copy(&mut self, first: u16) {
         let foreign_bytes = self.foreign_bytes();
-        let (own_keys, kept) = (self.own_keys(), &mut self.group().stored.recovery.kept);
-        kept.retain(|kept| kept.slots.first != first);
-        let kept_keys: u64 = self.unflushed_copies().map(|kept| kept.keys).sum();
-        let left_keys = (self.root.keys.saturating_sub(own_keys + kept_keys), self.root.flushes);
-        let leftovers = foreign_bytes.map(|bytes| Leftovers {
-            bytes: bytes - self.kept_bytes(),
+        let (own_keys, retained) = (self.own_keys(), &mut self.group().stored.recovery.retained);
+        retained.retain(|retained| retained.slots.first != first);
+        let retained_keys: u64 = self.unflushed_copies().map(|retained| retained.keys).sum();
+        let orphaned_keys = (
+            self.root.keys.saturating_sub(own_keys + retained_keys),
+            self.root.flushes,
+        );
+        let orphaned_range = foreign_bytes.map(|bytes| OrphanedRange {
+            bytes: bytes - self.retained_bytes(),
             flushes: self.root.flushes,
         });
         let group = self.group();
-        group.stored.left_keys = left_keys;
-        group.begin_deleting(leftovers);
+        group.stored.orphaned_keys = orphaned_keys;
+        group.begin_deleting(orphaned_range);
     }
 }
 
@@ -45,7 +48,7 @@ pub(crate) fn replicated(state: &mut State, slots: SlotRange) -> Reply {
 }
 
 pub(crate) fn release(state: &mut State, first: u16) -> Reply {
-    if state.group().keeps(first) {
+    if state.group().retains(first) {
         state.release_copy(first);
         state.save_group();
     }
@@ -60,16 +63,19 @@ pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
         return Ok(Reply::Busy);
     }
     state.root.revision += 1;
-    let inheritance = state.bequeath(slots, state.root.revision, feed_floor);
+    let inheritance = state.inheritance_for(slots, state.root.revision, feed_floor);
     let stored = &state.group().stored;
-    let (kept, last) = (&stored.recovery.kept, stored.handover.as_ref().map(|last| last.fork));
-    let mut forks = kept.iter().map(|kept| kept.fork).chain(last);
+    let (retained, last) = (
+        &stored.recovery.retained,
+        stored.handover.as_ref().map(|last| last.fork),
+    );
+    let mut forks = retained.iter().map(|retained| retained.fork).chain(last);
     Ok(Reply::Offer(Box::new(Offer {
         inheritance,
         fork: forks.find(|fork| fork.child == slots.first),
-        has_copy: kept
+        has_copy: retained
             .iter()
-            .any(|kept| kept.slots.first < slots.end && slots.first < kept.slots.end),
+            .any(|retained| retained.slots.first < slots.end && slots.first < retained.slots.end),
     })))
 }
 
@@ -80,7 +86,7 @@ pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let state = &mut *tx.state();
     let (flushes, generation, group) = (state.root.flushes, state.root.generation(), state.group());
     // A copy that was released is partly deleted.
-    let is_kept = |name: &Name| matches!(names::home_of(name), Home::Slot(slot) if group.keeps(slot));
+    let is_kept = |name: &Name| matches!(names::owner_of(name), Owner::Slot(slot) if group.retains(slot));
     let records = page.records.into_iter();
     let records = records.filter(|(name, _)| is_copied(name, slots, generation) && is_kept(name));
     let writes = Vec::from_iter(records.map(|(name, record)| (name, Some(record))));
@@ -116,7 +122,11 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
         state.root
     };
     // A group that was not rescued itself replaces one that the cluster has forgotten, whose tokens nobody knows.
-    let step = if tx.moment().revision_min == 0 { RESTORE_STEP } else { 0 };
+    let step = if tx.context().revision_min == 0 {
+        RESTORE_STEP
+    } else {
+        0
+    };
     // Changes were lost, so no watch may go on.
     let revision = inheritance.root().revision + step;
     inheritance.feed_floor = inheritance.feed_floor.map(|_| revision);
@@ -128,7 +138,7 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
         state.save_group();
     }
     // It may have only some of the shared records.
-    state.draft.write(names::STAMP, None);
+    state.write_set.write(names::STAMP, None);
     if before.keys > 0 {
         // Its keys are of the generation that it has counted so far, which may have been flushed since.
         let flushes = state.root.flushes;

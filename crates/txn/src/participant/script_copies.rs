@@ -27,7 +27,7 @@ pub(crate) async fn keep_script(tx: &Tx, script: &Script) -> Reply {
     };
     if is_busy {
         Reply::Busy
-    } else if tx.moment().is_full {
+    } else if tx.context().is_full {
         Reply::Refused(Refusal::DiskFull)
     } else if script.store(tx).await {
         Reply::Done

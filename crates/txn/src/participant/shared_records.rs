@@ -4,7 +4,7 @@
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range};
 use crate::model::transfer::is_shared;
-use crate::protocol::locks::Held;
+use crate::protocol::locks::LockHandle;
 use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 
@@ -13,7 +13,7 @@ const SCAN_RECORDS_MAX: u32 = 100;
 const SPACES_MAX: usize = 256;
 
 /// The group's stamp, or 0 without one, and a page of its shared records.
-pub(crate) async fn page(tx: &Tx, held: Held, from: &[u8], bytes_max: usize) -> Reply {
+pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usize) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
     }

@@ -10,23 +10,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::model::codec::encode;
-use crate::model::copy_progress::{Progress, scale};
+use crate::model::copy_progress::{CopyProgress, scale};
 use crate::model::error::Result;
 use crate::model::feed::calls::Refusal;
 use crate::model::feed::records::{PAGE_BYTES, Topic};
 use crate::model::limits::PAGE_RECORDS_MAX;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
 use crate::model::root::{Feed, Restored, Root};
 use crate::model::slots::SlotRange;
 use crate::model::transfer::{is_copied, length_of, skip_to, slotted_from};
 use crate::mutants::{Mutant, active};
 use crate::protocol::fork::Fork;
-use crate::protocol::locks::{Held, Mode};
+use crate::protocol::locks::{LockHandle, LockMode};
 use crate::protocol::requests::Reply;
-use crate::protocol::split::{Handover, Inheritance, Piece};
-use crate::state::group::outgoing_copy::{Copy, PAGE_RECORDS};
-use crate::state::group::record::{Kept, UNALIGNED};
+use crate::protocol::split::{Inheritance, Piece, SplitHandover};
+use crate::state::group::outgoing_copy::{OutgoingCopy, PAGE_RECORDS};
+use crate::state::group::record::{RetainedCopy, UNALIGNED};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -56,15 +56,15 @@ impl State {
         }
     }
 
-    fn copy_of(&mut self, attempt: u64) -> Option<&mut Copy> {
+    fn copy_of(&mut self, attempt: u64) -> Option<&mut OutgoingCopy> {
         self.group().copy.as_mut().filter(|copy| copy.attempt == attempt)
     }
 
-    pub(crate) fn bequeath(&self, slots: SlotRange, attempt: u64, feed_floor: Option<u64>) -> Inheritance {
+    pub(crate) fn inheritance_for(&self, slots: SlotRange, attempt: u64, feed_floor: Option<u64>) -> Inheritance {
         Inheritance {
             slots,
             attempt,
-            time_ms: self.moment.time_ms,
+            time_ms: self.context.time_ms,
             feed_floor,
             root: self.root.encode(),
         }
@@ -73,7 +73,7 @@ impl State {
     /// In a new group: true if it may have lost pieces that it has acknowledged.
     pub(crate) fn was_rescued_since_clearing(&mut self) -> bool {
         let cleared_min = self.group().stored.recovery.cleared_min;
-        self.moment.has_split_recovery && cleared_min != self.moment.revision_min
+        self.context.has_split_recovery && cleared_min != self.context.revision_min
     }
 
     /// In a new group: true if it has every piece of this attempt that it has acknowledged.
@@ -87,29 +87,30 @@ impl State {
             parent: self.group().slots().first,
             child,
             revision: self.root.revision,
-            wall_ms: self.moment.wall_ms,
-            is_dated: self.moment.has_split_recovery,
+            wall_ms: self.context.wall_ms,
+            is_dated: self.context.has_split_recovery,
         }
     }
 
     /// `own` is the first slot of this group.
     pub(crate) fn note_fork(&mut self, own: u16, fork: Fork) {
-        self.draft.write(names::split(own, fork.revision), Some(encode(&fork)));
+        self.write_set
+            .write(names::split(own, fork.revision), Some(encode(&fork)));
     }
 }
 
 pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
-    let (range, after) = names::data_from(from, tx.moment().background_page(PAGE_RECORDS_MAX));
+    let (range, after) = names::data_from(from, tx.context().background_page(PAGE_RECORDS_MAX));
     let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
     let state = &mut *tx.state();
-    state.draft.is_provisional = true;
+    state.write_set.is_provisional = true;
     let (slots, generation) = (state.group().slots(), state.root.generation());
     for (name, record) in page
         .records
         .iter()
         .filter(|(name, _)| is_copied(name, slots, generation))
     {
-        if let Home::Slot(slot) = names::home_of(name) {
+        if let Owner::Slot(slot) = names::owner_of(name) {
             *sizes.entry(slot).or_default() += (name.len() + record.len()) as u64;
         }
     }
@@ -128,15 +129,15 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
             .map_or(Reply::Lost, |handover| handed(state, handover));
     }
     // A pool has written its schemas without stamps while it was whole.
-    if state.moment.may_split && own == SlotRange::ALL && !state.is_unaligned() {
+    if state.context.may_split && own == SlotRange::ALL && !state.is_unaligned() {
         state.stamp();
     }
     state.root.revision += 1;
     let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
     let share = |all| scale(all, slots.len().into(), own.len().into());
     let bytes = (state.root.bytes.zip(state.foreign_bytes())).map(|(all, foreign)| share(all.saturating_sub(foreign)));
-    let progress = Progress::of_slots(state.root.generation(), share(state.own_keys()), bytes);
-    state.group().copy = Some(Copy {
+    let progress = CopyProgress::of_slots(state.root.generation(), share(state.own_keys()), bytes);
+    state.group().copy = Some(OutgoingCopy {
         attempt,
         slots,
         flushes: state.root.flushes,
@@ -152,13 +153,13 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
 
 /// Some pages of the records that are yet to be read, and then some that were written since.
 pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
-    tx.state().draft.is_provisional = true;
-    let moment = tx.moment();
+    tx.state().write_set.is_provisional = true;
+    let context = tx.context();
     let (slots, flushes, mut next, written, wanted) = match tx.state().copy_of(attempt) {
         Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
         Some(copy) if number == copy.last.0 + 1 => {
             let written = Vec::from_iter(copy.written.iter().take(REWRITTEN_MAX).cloned());
-            let wanted = copy.take_records_wanted(&moment);
+            let wanted = copy.take_records_wanted(&context);
             (copy.slots, copy.flushes, copy.next.clone(), written, wanted)
         }
         _ => return Reply::Lost,
@@ -209,10 +210,10 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     Reply::Piece(piece)
 }
 
-pub(crate) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
+pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
-    let is_complete = |copy: &&mut Copy| copy.last.0 == pieces && copy.is_complete();
+    let is_complete = |copy: &&mut OutgoingCopy| copy.last.0 == pieces && copy.is_complete();
     let Some((slots, bytes)) = state
         .copy_of(attempt)
         .filter(is_complete)
@@ -221,39 +222,39 @@ pub(crate) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
         return Ok(Reply::Lost);
     };
     let lock = state.lock_of(held);
-    let is_locked = lock.is_some_and(|lock| lock.mode == Mode::Exclusive && lock.slots.ranges() == [slots]);
+    let is_locked = lock.is_some_and(|lock| lock.mode == LockMode::Exclusive && lock.slots.ranges() == [slots]);
     if !is_locked && !active(Mutant::SplitIgnoresLocks) {
         return Ok(Reply::Lost);
     }
     state.root.revision += 1;
     let fork = state.fork_at(slots.first);
     state.note_fork(fork.parent, fork);
-    let inheritance = state.bequeath(slots, attempt, feed_floor);
-    let handover = Handover { inheritance, fork };
+    let inheritance = state.inheritance_for(slots, attempt, feed_floor);
+    let handover = SplitHandover { inheritance, fork };
     let (flushes, group) = (state.root.flushes, state.group());
     (group.stored.slots.end, group.copy) = (slots.first, None);
     group.stored.handover = Some(handover.clone());
-    group.stored.recovery.kept.push(Kept {
+    group.stored.recovery.retained.push(RetainedCopy {
         slots,
         fork,
         flushes,
         keys,
         bytes,
     });
-    if !state.moment.has_split_recovery {
+    if !state.context.has_split_recovery {
         state.release_copy(slots.first);
     }
     state.end_passing_locks();
     state.unlock(held.txn);
     state.save_group();
-    state.draft.wakes_all = !active(Mutant::WaiterStays);
-    state.draft.is_provisional |= active(Mutant::HandedBeforeCommit);
+    state.write_set.wakes_all = !active(Mutant::WaiterStays);
+    state.write_set.is_provisional |= active(Mutant::HandedBeforeCommit);
     Ok(handed(state, handover))
 }
 
 /// A child lacks the flushes and the shared records that its parent has lost. Nobody can lock all slots until the child
 /// has its own, so the parent is not reconciled meanwhile.
-fn handed(state: &State, handover: Handover) -> Reply {
+fn handed(state: &State, handover: SplitHandover) -> Reply {
     if state.awaits_reconciling() {
         Reply::HandedUnaligned(handover)
     } else {
@@ -279,16 +280,16 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
     for (name, _) in page.records.into_iter().filter(|_| !active(Mutant::OldCopyKept)) {
-        if names::home_of(&name) != Home::Group {
+        if names::owner_of(&name) != Owner::Group {
             // After a rescue the child may serve whatever this page leaves, so the count must be right for that.
             state.root.keys = state.root.keys.saturating_sub(names::is_head(&name).into());
-            state.draft.write(name, None);
+            state.write_set.write(name, None);
         }
     }
     state.root.bytes = None;
     state.group().stored.attempt = attempt;
     if was_rescued {
-        state.group().stored.recovery.cleared_min = state.moment.revision_min;
+        state.group().stored.recovery.cleared_min = state.context.revision_min;
     }
     state.save_group();
     match page.next.or(after) {
@@ -304,25 +305,25 @@ pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     let is_current = tx.state().has_all_of(attempt) || active(Mutant::LatePieceTaken);
     if !is_current || !tx.state().awaits_slots() {
         return Reply::Lost;
-    } else if tx.moment().is_full {
+    } else if tx.context().is_full {
         return Reply::Refused(Refusal::DiskFull);
     }
     tx.state().root.flushes = piece.flushes;
-    for (place, (name, record)) in (0..).zip(piece.writes) {
-        let old = if place < piece.new { None } else { tx.get(&name).await };
+    for (index, (name, record)) in (0..).zip(piece.writes) {
+        let old = if index < piece.new { None } else { tx.get(&name).await };
         tx.state().adopt(name, old, record, 0);
         tx.work(1).await;
     }
     Reply::Keys(tx.state().root.keys)
 }
 
-pub(crate) async fn activate(tx: &Tx, handover: Handover, is_aligned: bool) -> Result<Reply> {
+pub(crate) async fn activate(tx: &Tx, handover: SplitHandover, is_aligned: bool) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);
     }
-    let Handover { inheritance, fork } = handover;
+    let SplitHandover { inheritance, fork } = handover;
     // Without the feature, the parent has no better records than those that a rescue has left.
-    if tx.moment().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
+    if tx.context().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
         return Ok(Reply::Lost);
     }
     inherit(tx, &inheritance, Some(fork)).await?;
@@ -341,7 +342,7 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         tx.open_topic(Topic::BUCKET, floor).await?;
     }
     let state = &mut *tx.state();
-    let time_shift_ms = inheritance.time_ms.wrapping_sub(state.moment.time_ms);
+    let time_shift_ms = inheritance.time_ms.wrapping_sub(state.context.time_ms);
     state.root = Root {
         revision: if active(Mutant::ChildCountsAnew) {
             0
@@ -372,7 +373,7 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         state.note_fork(inheritance.slots.first, fork);
     }
     state.save_group();
-    state.draft.wakes_all = true;
+    state.write_set.wakes_all = true;
     Ok(())
 }
 
@@ -385,7 +386,7 @@ pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
         // It may have got records of slots that were to go further.
         group.narrow(mapped.end);
         state.save_group();
-        state.draft.wakes_all = true;
+        state.write_set.wakes_all = true;
     }
     Reply::Done
 }

@@ -10,27 +10,27 @@ use bytes::Bytes;
 
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::redirect::Obstacle;
-use crate::model::slots::Slots;
+use crate::model::slots::SlotSet;
 use crate::participant::commit::{self, take_lock};
-use crate::protocol::locks::{Held, LAPSE_MS, Wanted};
+use crate::protocol::locks::{LOCK_EXPIRY_MS, LockHandle, LockRequest};
 use crate::protocol::requests::{Reads, Reply};
-use crate::protocol::turns::{AWAIT_MS_MAX, Place, Rank};
+use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::state::group::locks::Waiter;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
 /// Serves [`Request::LockInTurn`].
-pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads, place: Place, queues: bool) -> Reply {
-    place.keys().for_each(|key| tx.state().claim(place.rank, key));
+pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool) -> Reply {
+    position.keys().for_each(|key| tx.state().claim(position.rank, key));
     let is_held = tx.state().group().locks.held.contains_key(&wanted.txn);
-    if !is_held && let Some(slot) = claimed_slot(tx, &wanted.slots, place.rank).await {
+    if !is_held && let Some(slot) = claimed_slot(tx, &wanted.slots, position.rank).await {
         let state = &mut *tx.state();
-        state.draft.is_provisional = true;
+        state.write_set.is_provisional = true;
         // The earlier client must not wait behind this request.
         state.unlock(wanted.txn);
-        if queues && state.moment.may_wait {
+        if queues && state.context.may_wait {
             let signal = state.await_slot(slot);
-            state.draft.waits.push(signal);
+            state.write_set.waits.push(signal);
         }
         return Reply::OutOfTurn;
     }
@@ -39,43 +39,43 @@ pub(crate) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads, place: Place, qu
 
 /// Serves [`Request::Leave`].
 pub(crate) fn leave(state: &mut State, rank: Rank) -> Reply {
-    state.draft.is_provisional = true;
+    state.write_set.is_provisional = true;
     state.end_claims(rank);
     Reply::Done
 }
 
 /// Serves [`Request::AwaitTurn`], which runs when it arrives, at each of its signals, and when its wait ends.
-pub(crate) async fn wait(tx: &Tx, held: Held, place: Place) -> Reply {
-    tx.state().draft.is_provisional = true;
+pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> Reply {
+    tx.state().write_set.is_provisional = true;
     let slots = {
         let state = &mut *tx.state();
         let waiter = state.group().locks.waiters.get(&held.txn);
         let Some(waiter) = waiter.filter(|waiter| waiter.ticket == held.ticket) else {
-            begin(state, held, place);
+            begin(state, held, position);
             return Reply::Done;
         };
         waiter.wanted.slots.clone()
     };
-    let mut waits_on = tx.moment().may_wait;
-    for key in place.keys() {
+    let mut waits_on = tx.context().may_wait;
+    for key in position.keys() {
         // Earlier waiters may have taken all elements.
         waits_on = waits_on && !has_key(tx, key).await;
     }
     let claimed = if waits_on {
         None
     } else {
-        claimed_slot(tx, &slots, place.rank).await
+        claimed_slot(tx, &slots, position.rank).await
     };
     let ticket = tx.random();
     let state = &mut *tx.state();
     let waiter = (state.group().locks.waiters.remove(&held.txn)).expect("no other job has run");
     if !state.group().slots().covers(slots.bounds()) {
         state.unlock(held.txn);
-        state.end_claims(place.rank);
+        state.end_claims(position.rank);
     } else if waits_on {
-        park(state, waiter, place);
+        park(state, waiter, position);
     } else {
-        place.keys().for_each(|key| state.claim(place.rank, key));
+        position.keys().for_each(|key| state.claim(position.rank, key));
         lock_again(state, waiter, claimed, ticket);
     }
     Reply::Done
@@ -83,15 +83,15 @@ pub(crate) async fn wait(tx: &Tx, held: Held, place: Place) -> Reply {
 
 /// The wait is over. `claimed` is a slot that an earlier client is to have first.
 fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u64) {
-    let (txn, node, now_ms) = (waiter.wanted.txn, state.moment.asker.node, state.moment.time_ms);
+    let (txn, node, now_ms) = (waiter.wanted.txn, state.context.asker.node, state.context.time_ms);
     if claimed.is_some() {
         state.unlock(txn);
     }
     match claimed.or_else(|| state.group().locks.request(&waiter.wanted, node, now_ms)) {
-        Some(slot) if state.moment.may_wait => {
+        Some(slot) if state.context.may_wait => {
             state.group().locks.waiters.insert(txn, waiter);
             // A job that waits tells the queue that its key is empty. One that is blocked lets the signal go on.
-            state.draft.obstacle = Some(Obstacle::Locked(slot));
+            state.write_set.obstacle = Some(Obstacle::Locked(slot));
         }
         Some(_) => state.unlock(txn),
         // If this fails, the next attempt asks for the lock.
@@ -100,12 +100,12 @@ fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u
 }
 
 /// Nothing comes between the unlocking and the wait, so no element is missed. If the wait is over, the lock stays.
-fn begin(state: &mut State, held: Held, place: Place) {
-    let (now_ms, may_wait) = (state.moment.time_ms, state.moment.may_wait);
+fn begin(state: &mut State, held: LockHandle, position: QueuePosition) {
+    let (now_ms, may_wait) = (state.context.time_ms, state.context.may_wait);
     let Some(lock) = state.lock_of(held).filter(|lock| may_wait && lock.prepared.is_none()) else {
         return;
     };
-    let wanted = Wanted {
+    let wanted = LockRequest {
         txn: held.txn,
         mode: lock.mode,
         slots: lock.slots.clone(),
@@ -115,22 +115,22 @@ fn begin(state: &mut State, held: Held, place: Place) {
     let waiter = Waiter {
         ticket: held.ticket,
         wanted,
-        until_ms: now_ms + AWAIT_MS_MAX + LAPSE_MS,
+        until_ms: now_ms + AWAIT_MS_MAX + LOCK_EXPIRY_MS,
     };
-    park(state, waiter, place);
+    park(state, waiter, position);
 }
 
 /// In the queue it needs no claim.
-fn park(state: &mut State, waiter: Waiter, place: Place) {
+fn park(state: &mut State, waiter: Waiter, position: QueuePosition) {
     state.unlock(waiter.wanted.txn);
-    state.end_claims(place.rank);
+    state.end_claims(position.rank);
     state.group().locks.waiters.insert(waiter.wanted.txn, waiter);
-    state.draft.waits = place.signals;
+    state.write_set.waits = position.signals;
 }
 
 /// One of these slots in which an earlier client claims a key that has elements.
-async fn claimed_slot(tx: &Tx, slots: &Slots, rank: Rank) -> Option<u16> {
-    let (own, since_us) = (slots.within(tx.slots()), tx.moment().asker.since_us);
+async fn claimed_slot(tx: &Tx, slots: &SlotSet, rank: Rank) -> Option<u16> {
+    let (own, since_us) = (slots.within(tx.slots()), tx.context().asker.since_us);
     let claimed = tx.state().group().locks.claims.ahead_of(&own, since_us, rank);
     for (slot, key) in claimed {
         if has_key(tx, &key).await {

@@ -17,7 +17,7 @@ pub(crate) struct Alignment {
 
 /// How far a group has come, or all groups together.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct GroupRevisions {
     pub slots: SlotRange,
     pub revision: u64,
     /// No further change will have this revision, or a lower one.
@@ -30,7 +30,7 @@ pub(crate) struct Standing {
 }
 
 impl Alignment {
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let Checkpoint { since, start } = self.checkpoint.unwrap_or_default();
         self.kept_ms.max(self.revision_min).max(since).max(start) < NUMBER_MAX
     }

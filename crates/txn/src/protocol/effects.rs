@@ -30,7 +30,7 @@ pub(crate) struct Effects {
 }
 
 impl Effects {
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
         self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
     }

@@ -8,7 +8,7 @@ const DATED: u64 = 1 << 48;
 
 /// One split. Both of its groups have a record of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Stored", into = "Stored")]
+#[serde(from = "StoredFork", into = "StoredFork")]
 pub struct Fork {
     /// The first slot of the parent.
     pub parent: u16,
@@ -22,10 +22,10 @@ pub struct Fork {
 }
 
 /// A fork in the format of 0.3.0, which has no room for another field: parent, child, revision and date.
-type Stored = (u16, u16, u64, u64);
+type StoredFork = (u16, u16, u64, u64);
 
-impl From<Stored> for Fork {
-    fn from((parent, child, revision, date): Stored) -> Self {
+impl From<StoredFork> for Fork {
+    fn from((parent, child, revision, date): StoredFork) -> Self {
         Self {
             parent,
             child,
@@ -36,7 +36,7 @@ impl From<Stored> for Fork {
     }
 }
 
-impl From<Fork> for Stored {
+impl From<Fork> for StoredFork {
     fn from(fork: Fork) -> Self {
         let date = fork.wall_ms & !DATED | if fork.is_dated { DATED } else { 0 };
         (fork.parent, fork.child, fork.revision, date)

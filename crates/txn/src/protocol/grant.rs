@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::limits::NUMBER_MAX;
 use crate::model::page::Write;
-use crate::model::slots::Slots;
+use crate::model::slots::SlotSet;
 use crate::model::statistics::Statistics;
 
 /// A lock, and its group as of then.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Grant {
     pub ticket: u64,
-    pub slots: Slots,
+    pub slots: SlotSet,
     pub revision: u64,
     pub revision_min: u64,
     /// None of the job's keys here was deleted after this revision, unless [`Appendix::deletions`] says so.
@@ -60,7 +60,7 @@ pub(crate) struct GroupSize {
 }
 
 impl Grant {
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
         numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
     }

@@ -9,17 +9,17 @@ use crate::model::feed::calls::{Checkpoint, Refusal};
 use crate::model::feed::records::Record;
 use crate::model::job::{GROUP_LANGUAGE, Job, JobWriter};
 use crate::model::limits::{NUMBER_MAX, PAGE_RECORDS_MAX};
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::{Page, Range, Write};
 use crate::model::script_records::Script;
-use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
+use crate::model::slots::{SLOTS, SlotRange, SlotSet, slot_of};
 use crate::model::transfer::are_shipped;
-use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::effects::Effects;
 use crate::protocol::grant::{Appendix, Grant};
-use crate::protocol::locks::{GroupNumber, Held, TxnId, Wanted};
-use crate::protocol::split::{Handover, Offer, Piece};
-use crate::protocol::turns::{Place, Rank};
+use crate::protocol::locks::{GroupNumber, LockHandle, LockRequest, TxnId};
+use crate::protocol::split::{Offer, Piece, SplitHandover};
+use crate::protocol::turns::{QueuePosition, Rank};
 
 /// So many scripts are sought with one request.
 pub(crate) const SHAS_MAX: usize = 1_024;
@@ -38,23 +38,23 @@ pub(crate) struct Reads {
 #[rustfmt::skip]
 pub(crate) enum Request {
     /// `Granted`, `Busy` or `Moved`.
-    Lock(Wanted, Reads),
+    Lock(LockRequest, Reads),
     /// The `Record` of a name that all groups have, for the directory.
     Peek(Name),
     /// `Record` or `Lost`.
-    Get(Held, Name),
+    Get(LockHandle, Name),
     /// `Page` or `Lost`.
-    Scan(Held, Range),
+    Scan(LockHandle, Range),
     /// The coordinator lives.
     Renew(TxnId),
     /// Unlocks a reader. `Done` if it has had its lock all along.
-    Confirm(Held),
+    Confirm(LockHandle),
     /// Unlocks, and waits for one of these signals.
-    Await(Held, Vec<Bytes>),
+    Await(LockHandle, Vec<Bytes>),
     /// `Done` once the group can apply the effects whatever happens. `home` decides whether it does.
-    Prepare { held: Held, home: GroupNumber, effects: Effects },
+    Prepare { held: LockHandle, primary: GroupNumber, effects: Effects },
     /// Commits the transaction, of which the `others` are prepared; or `Lost`, and then it never commits.
-    Decide { held: Held, others: Vec<GroupNumber>, effects: Effects },
+    Decide { held: LockHandle, others: Vec<GroupNumber>, effects: Effects },
     /// Applies what is prepared, or drops it, and unlocks.
     End { txn: TxnId, is_committed: bool },
     /// Asks the home: `Done` if it is committed, `Busy` if it may still be, else `Lost`.
@@ -69,13 +69,13 @@ pub(crate) enum Request {
     /// The `Piece` of this number, or `Lost`.
     Piece { attempt: u64, number: u64 },
     /// Gives the copied slots up, after so many pieces with so many keys: `Handed` or `Lost`.
-    Hand { held: Held, attempt: u64, pieces: u64, keys: u64 },
+    Hand { held: LockHandle, attempt: u64, pieces: u64, keys: u64 },
     /// For the new group: deletes a page of what earlier attempts have left. `More` or `Done`.
     Clear { attempt: u64, from: Name },
     /// For the new group: `Keys` or `Lost`.
     Take { attempt: u64, piece: Piece },
     /// For the new group: it serves from now on, or `Lost` if a rescue may have lost some of its records.
-    Activate(Handover),
+    Activate(SplitHandover),
     /// `Done` if the group has slots, else `Busy`.
     Serves,
     /// After a rescue: it takes the slots of the cluster's map, with the records that it has.
@@ -117,18 +117,18 @@ pub(crate) enum Request {
     KeepScript(Script),
 
     /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
-    AwaitTurn(Held, Place),
+    AwaitTurn(LockHandle, QueuePosition),
 
     /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
     IsAligned,
     /// `Shared`: about so many bytes of the records that all groups have, from this name on. Or `Lost`.
-    Shared { held: Held, from: Name, bytes: usize },
+    Shared { held: LockHandle, from: Name, bytes: usize },
     /// Like `Activate`, but the group serves only once it has been reconciled.
-    ActivateUnaligned(Handover),
+    ActivateUnaligned(SplitHandover),
 
     /// Like `Lock`, for a job that blocks. It claims the keys of its place. While an earlier client claims a key with
     /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, only at the end of its wait.
-    LockInTurn { wanted: Wanted, reads: Reads, place: Place, queues: bool },
+    LockInTurn { wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool },
     /// The client blocks no longer, so its claims end.
     Leave(Rank),
 }
@@ -151,12 +151,12 @@ pub(crate) enum Reply {
     Sizes(Vec<(u16, u64)>, Option<Name>),
     Begun { attempt: u64, slots: SlotRange },
     Piece(Piece),
-    Handed(Handover),
+    Handed(SplitHandover),
     More(Name),
     Keys(u64),
     /// The records are all that the group will ever have up to `closed`.
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
-    Standing(Standing),
+    Revisions(GroupRevisions),
     Checkpoint(Checkpoint),
     Offer(Box<Offer>),
     /// With where to go on.
@@ -167,7 +167,7 @@ pub(crate) enum Reply {
     /// With the group's [stamp](names::STAMP).
     Shared(u64, Page),
     /// In place of `Handed`, from a group that has yet to be reconciled.
-    HandedUnaligned(Handover),
+    HandedUnaligned(SplitHandover),
     OutOfTurn,
 }
 
@@ -193,16 +193,16 @@ impl Reply {
 }
 
 impl Reads {
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         self.names.iter().all(|name| names::is_name(name))
     }
 
     /// The share of a group. The home gives the records that all groups have.
-    pub(crate) fn within(&self, slots: &Slots, is_home: bool) -> Self {
+    pub(crate) fn within(&self, slots: &SlotSet, is_primary: bool) -> Self {
         let has_key = |key: &&Bytes| slots.around(slot_of(key)).is_some();
-        let has_name = |name: &&Name| match names::home_of(name) {
-            Home::Slot(slot) => slots.around(slot).is_some(),
-            Home::Everywhere | Home::Group => is_home,
+        let has_name = |name: &&Name| match names::owner_of(name) {
+            Owner::Slot(slot) => slots.around(slot).is_some(),
+            Owner::Everywhere | Owner::Group => is_primary,
         };
         Self {
             keys: self.keys.iter().filter(has_key).cloned().collect(),
@@ -224,7 +224,7 @@ impl Request {
     /// `None` if it is malformed.
     pub(crate) fn of(job: &Job) -> Option<Self> {
         let request: Self = decode(job.body().left())?;
-        (request.is_sound() && request.runs_once() == job.may_write()).then_some(request)
+        (request.is_valid() && request.runs_once() == job.may_write()).then_some(request)
     }
 
     /// True if its answer is stored, and it waits while the log is backed up. All others can be repeated.
@@ -234,12 +234,15 @@ impl Request {
         is_of_split || matches!(self, Prepare { .. } | Decide { .. } | Load { .. } | KeepScript(_))
     }
 
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         match self {
-            Self::Lock(wanted, reads) => wanted.slots.is_sound() && reads.is_sound(),
+            Self::Lock(wanted, reads) => wanted.slots.is_valid() && reads.is_valid(),
             Self::LockInTurn {
-                wanted, reads, place, ..
-            } => wanted.slots.is_sound() && reads.is_sound() && place.is_sound(),
+                wanted,
+                reads,
+                position,
+                ..
+            } => wanted.slots.is_valid() && reads.is_valid() && position.is_valid(),
             Self::Get(_, name) | Self::Peek(name) => names::is_name(name),
             Self::Scan(_, range) => {
                 is_bound(&range.start)
@@ -247,25 +250,25 @@ impl Request {
                     && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
             }
             Self::Await(_, signals) => !signals.is_empty(),
-            Self::AwaitTurn(_, place) => !place.signals.is_empty() && place.is_sound(),
-            Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
+            Self::AwaitTurn(_, position) => !position.signals.is_empty() && position.is_valid(),
+            Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_valid(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
             Self::Shared { from, bytes, .. } => is_bound(from) && (1..=SHARED_PAGE_BYTES_MAX).contains(bytes),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,
-            Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
-            Self::Reread { slots, from } => slots.is_sound() && is_bound(from),
-            Self::Resume { offer, .. } => offer.inheritance.is_sound(),
+            Self::Replicated(slots) | Self::Offer(slots) => slots.is_valid(),
+            Self::Reread { slots, from } => slots.is_valid() && is_bound(from),
+            Self::Resume { offer, .. } => offer.inheritance.is_valid(),
             Self::Hand { keys, .. } => *keys < NUMBER_MAX,
             Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
-            Self::Activate(handover) | Self::ActivateUnaligned(handover) => handover.inheritance.is_sound(),
+            Self::Activate(handover) | Self::ActivateUnaligned(handover) => handover.inheritance.is_valid(),
             Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
-            Self::Align(alignment) => alignment.is_sound(),
+            Self::Align(alignment) => alignment.is_valid(),
             Self::Rewind(revision) => *revision < NUMBER_MAX,
             Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
             Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
             Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
-            Self::KeepScript(script) => script.is_sound(),
+            Self::KeepScript(script) => script.is_valid(),
             Self::GetScript(_) | Self::Leave(_) => true,
             Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn | Self::IsAligned => true,
         }

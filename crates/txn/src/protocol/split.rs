@@ -32,7 +32,7 @@ pub(crate) struct Inheritance {
 
 /// The parent as of the entry that narrowed it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Handover {
+pub(crate) struct SplitHandover {
     pub inheritance: Inheritance,
     pub fork: Fork,
 }
@@ -48,9 +48,9 @@ pub(crate) struct Offer {
 }
 
 impl Inheritance {
-    pub(crate) fn is_sound(&self) -> bool {
-        let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
-        self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_valid = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
+        self.slots.is_valid() && Root::decode(&self.root).is_some_and(is_valid)
     }
 
     pub(crate) fn root(&self) -> Root {

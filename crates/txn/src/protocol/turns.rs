@@ -17,14 +17,14 @@ pub(crate) struct Rank {
 
 /// A client's place among the waiters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct QueuePosition {
     pub rank: Rank,
     /// Of the keys that it has waited for.
     pub signals: Vec<Bytes>,
 }
 
-impl Place {
-    pub(crate) fn is_sound(&self) -> bool {
+impl QueuePosition {
+    pub(crate) fn is_valid(&self) -> bool {
         self.signals.iter().all(|signal| !signal.is_empty())
     }
 

@@ -4,20 +4,20 @@
 use bytes::Bytes;
 
 use crate::model::error::{Error, Result};
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::Range;
 use crate::model::redirect::{Need, Obstacle};
 use crate::model::slots::SLOTS;
 use crate::model::transfer::is_shared;
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
     pub(crate) fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked);
-        self.draft.obstacle = self.draft.obstacle.or(obstacle);
-        self.draft.obstacle.is_none()
+        let obstacle = obstacle.filter(|_| !self.write_set.is_unchecked);
+        self.write_set.obstacle = self.write_set.obstacle.or(obstacle);
+        self.write_set.obstacle.is_none()
     }
 
     pub(crate) fn check_bucket(&mut self, need: Need) -> Result<()> {
@@ -34,39 +34,39 @@ impl State {
 
     /// False if the job must end.
     pub(crate) fn check_read(&mut self, name: &[u8]) -> bool {
-        self.note_obstacle(match (names::home_of(name), &self.scope) {
-            (Home::Slot(slot), scope) => scope.obstacle_at(slot, Mode::Shared),
+        self.note_obstacle(match (names::owner_of(name), &self.scope) {
+            (Owner::Slot(slot), scope) => scope.obstacle_at(slot, LockMode::Shared),
             // A transaction that changes it in all groups has locked all slots. A cached script may arrive at any time.
-            (Home::Everywhere, Scope::Group(group)) => {
+            (Owner::Everywhere, Scope::Group(group)) => {
                 group.is_all_locked().then_some(Obstacle::Locked(group.slots().first))
             }
-            (Home::Everywhere | Home::Group, _) => None,
+            (Owner::Everywhere | Owner::Group, _) => None,
         })
     }
 
     pub(crate) fn check_write(&mut self, name: &[u8]) {
-        match names::home_of(name) {
-            Home::Slot(slot) => {
-                let obstacle = self.scope.obstacle_at(slot, Mode::Exclusive);
+        match names::owner_of(name) {
+            Owner::Slot(slot) => {
+                let obstacle = self.scope.obstacle_at(slot, LockMode::Exclusive);
                 self.note_obstacle(obstacle.or_else(|| self.claim_against(slot, name)));
             }
-            Home::Everywhere => {
+            Owner::Everywhere => {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
                 // What the sweep writes there is the group's own progress.
-                if is_allowed && !self.draft.is_unchecked && is_shared(name) {
+                if is_allowed && !self.write_set.is_unchecked && is_shared(name) {
                     self.stamp();
                 }
             }
-            Home::Group => {}
+            Owner::Group => {}
         }
     }
 
     /// Ends a range that spans several slots where the job's slots end. Answers that name, if the range went further.
     pub(crate) fn cut_to_reach(&mut self, range: &mut Range) -> Option<Name> {
-        if !self.root.is_split || self.draft.is_unchecked {
+        if !self.root.is_split || self.write_set.is_unchecked {
             return None;
         }
-        let Home::Slot(first) = names::home_of(&range.start) else {
+        let Owner::Slot(first) = names::owner_of(&range.start) else {
             self.check_read(&range.start);
             return None;
         };
@@ -75,12 +75,15 @@ impl State {
         let goes_beyond = |slot: u16| slot < SLOTS && names::at_slot(&range.start, slot) < range.end;
         let is_wide = is_by_place && goes_beyond(first + 1);
         // A long walk would always meet some lock, unless it queues for them all.
-        let is_walk = is_of_heads && std::mem::replace(&mut self.draft.has_scanned_heads, true);
-        let obstacle = self.scope.obstacle_at(first, Mode::Shared).map(|other| match other {
-            _ if is_walk => Obstacle::Needs(Need::Bucket),
-            _ if is_wide && !is_of_heads => Obstacle::Needs(Need::Survey),
-            other => other,
-        });
+        let is_walk = is_of_heads && std::mem::replace(&mut self.write_set.has_scanned_heads, true);
+        let obstacle = self
+            .scope
+            .obstacle_at(first, LockMode::Shared)
+            .map(|other| match other {
+                _ if is_walk => Obstacle::Needs(Need::Bucket),
+                _ if is_wide && !is_of_heads => Obstacle::Needs(Need::AllGroups),
+                other => other,
+            });
         if !self.note_obstacle(obstacle) || !is_wide {
             return None;
         }
@@ -91,9 +94,9 @@ impl State {
 
     /// The job changes a shared record.
     pub(crate) fn stamp(&mut self) {
-        if self.moment.has_split_recovery {
+        if self.context.has_split_recovery {
             let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());
-            self.draft.write(names::STAMP, Some(stamp));
+            self.write_set.write(names::STAMP, Some(stamp));
         }
     }
 }

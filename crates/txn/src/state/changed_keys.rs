@@ -12,14 +12,14 @@ pub struct ChangeCursor {
     pub number: u64,
 }
 
-pub(crate) struct Changed {
+pub(crate) struct ChangedKeys {
     pub first: ChangeCursor,
     pub keys: VecDeque<Bytes>,
     pub bytes: usize,
     pub asked_at_ms: u64,
 }
 
-impl Changed {
+impl ChangedKeys {
     pub(crate) fn end(&self) -> ChangeCursor {
         ChangeCursor {
             number: self.first.number + self.keys.len() as u64,

@@ -8,7 +8,7 @@ use crate::model::feed::records::{Position, Topic, header};
 use crate::model::page::Write;
 use crate::model::{names, script_records};
 use crate::mutants::{Mutant, active};
-use crate::state::job::feed_buffer::Fed;
+use crate::state::job::feed_buffer::FeedBuffer;
 use crate::state::job::write_set::Savepoint;
 use crate::state::leader::State;
 
@@ -22,69 +22,73 @@ impl State {
         let has_scripts = self.scope.group().is_none_or(|group| group.slots().first == 0);
         // A group works its index of expiries out by itself, so a coordinator can't count it towards its limit.
         let is_split = self.root.is_split;
-        let is_fed = |name: &[u8]| {
+        let is_in_feed = |name: &[u8]| {
             names::is_data(name)
                 && !(is_split && names::is_expiry(name))
                 && (has_scripts || !script_records::is_cached(name))
         };
-        let (root, fed) = (&mut self.root, &mut self.draft.fed);
-        let writes = self.draft.writes.since(&savepoint.mark);
-        let mut writes = writes.filter(|(name, _)| is_fed(name)).peekable();
+        let (root, feed_buffer) = (&mut self.root, &mut self.write_set.feed_buffer);
+        let writes = self.write_set.writes.since(&savepoint.mark);
+        let mut writes = writes.filter(|(name, _)| is_in_feed(name)).peekable();
         let flags = if root.flushes == savepoint.root.flushes {
             0
         } else {
             FLUSHES
         };
-        if (writes.peek().is_none() && flags == 0) || (active(Mutant::FeedLacksExpiry) && !self.draft.may_write) {
+        if (writes.peek().is_none() && flags == 0) || (active(Mutant::FeedLacksExpiry) && !self.write_set.may_write) {
             return;
         }
         // The records of several groups are merged by their names, so each has one revision.
-        if fed.open.len() >= RECORD_BYTES || (root.is_split && !fed.open.is_empty()) {
-            fed.end_record();
+        if feed_buffer.open.len() >= RECORD_BYTES || (root.is_split && !feed_buffer.open.is_empty()) {
+            feed_buffer.end_record();
         }
-        if fed.fixed.is_none() {
-            root.revision = root.revision.max(fed.revision + 1);
+        if feed_buffer.fixed.is_none() {
+            root.revision = root.revision.max(feed_buffer.revision + 1);
         }
-        fed.revision = fed.fixed.map_or(root.revision, |(position, _)| position.revision);
-        let wall_ms = match fed.fixed {
+        feed_buffer.revision = feed_buffer
+            .fixed
+            .map_or(root.revision, |(position, _)| position.revision);
+        let wall_ms = match feed_buffer.fixed {
             Some((_, wall_ms)) => wall_ms,
-            None if root.is_split || self.moment.may_split => root.feed.date(&self.moment),
-            None => self.moment.wall_ms,
+            None if root.is_split || self.context.may_split => root.feed.date(&self.context),
+            None => self.context.wall_ms,
         };
         loop {
-            if fed.open.is_empty() {
-                fed.open = header(self.moment.time_ms, wall_ms);
+            if feed_buffer.open.is_empty() {
+                feed_buffer.open = header(self.context.time_ms, wall_ms);
             }
-            let before = fed.open.len();
-            put_number(&mut fed.open, fed.revision);
-            put_number(&mut fed.open, root.generation().into());
+            let before = feed_buffer.open.len();
+            put_number(&mut feed_buffer.open, feed_buffer.revision);
+            put_number(&mut feed_buffer.open, root.generation().into());
             for (name, value) in writes.by_ref() {
-                put_write(&mut fed.open, name, value.map(|value| &value[..]));
-                if fed.open.len() >= RECORD_BYTES {
+                put_write(&mut feed_buffer.open, name, value.map(|value| &value[..]));
+                if feed_buffer.open.len() >= RECORD_BYTES {
                     break;
                 }
             }
             let continues = writes.peek().is_some();
-            fed.open.extend([0, flags | if continues { CONTINUES } else { 0 }]);
-            fed.bytes += fed.open.len() - before;
+            feed_buffer
+                .open
+                .extend([0, flags | if continues { CONTINUES } else { 0 }]);
+            feed_buffer.bytes += feed_buffer.open.len() - before;
             if !continues {
                 return;
             }
-            fed.end_record();
+            feed_buffer.end_record();
         }
     }
 
     /// Adds the records of a job that is over to its writes. True if there are some.
-    pub(crate) fn write_feed(&self, mut fed: Fed, writes: &mut Vec<Write>) -> bool {
-        if fed.open.is_empty() || !self.root.feed.is_on() {
+    pub(crate) fn write_feed(&self, mut feed_buffer: FeedBuffer, writes: &mut Vec<Write>) -> bool {
+        if feed_buffer.open.is_empty() || !self.root.feed.is_on() {
             return false;
         }
-        fed.end_record();
-        let last = fed.full.last_mut().expect("it has just ended");
+        feed_buffer.end_record();
+        let last = feed_buffer.full.last_mut().expect("it has just ended");
         self.root.encode_into(&mut last.1);
         let stored =
             |(position, record): (Position, Vec<u8>)| (Topic::BUCKET.name_at(position), Some(Bytes::from(record)));
-        writes.extend(fed.full.into_iter().map(stored));
+        writes.extend(feed_buffer.full.into_iter().map(stored));
         true
     }
 }

@@ -6,17 +6,17 @@ use bytes::Bytes;
 use crate::model::names;
 use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
-use crate::state::group::record::{Kept, UNALIGNED};
-use crate::state::group::{Group, Leftovers};
+use crate::state::group::record::{RetainedCopy, UNALIGNED};
+use crate::state::group::{Group, OrphanedRange};
 use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
     /// Does nothing if the calendar has been started, the leader's clock is far off, or some member could not read it.
     pub(crate) fn start_steady_calendar(&mut self) {
-        let (moment, serves) = (self.moment, self.scope.group().is_some() && !self.awaits_slots());
-        if serves && moment.has_split_recovery && !moment.is_wall_unsound {
-            (self.root.calendar_shift_ms).get_or_insert(moment.wall_ms.wrapping_sub(moment.time_ms));
+        let (context, serves) = (self.context, self.scope.group().is_some() && !self.awaits_slots());
+        if serves && context.has_split_recovery && !context.is_wall_unsound {
+            (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }
     }
 
@@ -27,29 +27,29 @@ impl State {
 
     pub(crate) fn save_group(&mut self) {
         let record = self.group().stored.encode();
-        self.draft.write(names::GROUP, Some(record));
+        self.write_set.write(names::GROUP, Some(record));
     }
 
     #[inline]
     pub(crate) fn is_newly_split(&self) -> bool {
-        self.moment.split.is_some() && matches!(self.scope, Scope::Whole)
+        self.context.split.is_some() && matches!(self.scope, Scope::Whole)
     }
 
     /// Takes over what the cluster knows, before each job.
     #[inline]
     pub(crate) fn follow_map(&mut self) {
         self.root.is_split = !matches!(self.scope, Scope::Whole);
-        let Some(split) = self.moment.split else { return };
+        let Some(split) = self.context.split else { return };
         self.root.salt = split.salt;
         // A rescued group may have the only records of slots that have left. It keeps them until their groups serve.
         let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
-        let is_rescued_leader = self.moment.revision_min > 0 && !self.moment.keeps_expired;
+        let is_rescued_leader = self.context.revision_min > 0 && !self.context.keeps_expired;
         let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
             return;
         };
         // It has lost a split, and may have been reconciled before the map showed the child.
         let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
-        if is_late_child && !keeps_slots && self.moment.has_split_recovery {
+        if is_late_child && !keeps_slots && self.context.has_split_recovery {
             group.stored.aligned_min = UNALIGNED;
         }
         if group.slots().is_empty() && split.slots.first == 0 {
@@ -62,7 +62,7 @@ impl State {
 
     /// The slots that the cluster's map gives it; none while it is being split off.
     pub(crate) fn mapped_slots(&self) -> SlotRange {
-        self.moment.split.map(|split| split.slots).unwrap_or_default()
+        self.context.split.map(|split| split.slots).unwrap_or_default()
     }
 
     /// True if a rescue has lost a split of this group, or the one that made it.
@@ -81,13 +81,13 @@ impl State {
     #[inline]
     pub(crate) fn is_unaligned(&self) -> bool {
         let aligned_min = self.scope.group().map(|group| group.stored.aligned_min);
-        aligned_min.is_some_and(|aligned_min| aligned_min < self.moment.revision_min || aligned_min == UNALIGNED)
+        aligned_min.is_some_and(|aligned_min| aligned_min < self.context.revision_min || aligned_min == UNALIGNED)
     }
 
     /// While a member runs release 0.3.0, a client's transaction over all slots aligns the group instead.
     #[inline]
     pub(crate) fn awaits_reconciling(&self) -> bool {
-        self.is_unaligned() && self.moment.has_split_recovery
+        self.is_unaligned() && self.context.has_split_recovery
     }
 
     pub(crate) fn is_serving(&self) -> bool {
@@ -101,37 +101,39 @@ impl State {
 
     /// The keys of the root, without those that have left.
     pub(crate) fn own_keys(&self) -> u64 {
-        let left = self.scope.group().map(|group| group.stored.left_keys);
+        let left = self.scope.group().map(|group| group.stored.orphaned_keys);
         let left = left.filter(|(_, flushes)| *flushes == self.root.flushes);
-        let kept: u64 = self.unflushed_copies().map(|kept| kept.keys).sum();
-        self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys) + kept)
+        let retained: u64 = self.unflushed_copies().map(|retained| retained.keys).sum();
+        self.root
+            .keys
+            .saturating_sub(left.map_or(0, |(keys, _)| keys) + retained)
     }
 
     /// The copies that no flush has emptied.
-    pub(crate) fn unflushed_copies(&self) -> impl Iterator<Item = &Kept> {
+    pub(crate) fn unflushed_copies(&self) -> impl Iterator<Item = &RetainedCopy> {
         let all = self
             .scope
             .group()
             .into_iter()
-            .flat_map(|group| &group.stored.recovery.kept);
-        all.filter(|kept| kept.flushes == self.root.flushes)
+            .flat_map(|group| &group.stored.recovery.retained);
+        all.filter(|retained| retained.flushes == self.root.flushes)
     }
 
     /// How much of the root's size belongs to slots that have left. `None` while a leader deletes leftovers that it has
     /// not released itself.
     pub(crate) fn foreign_bytes(&self) -> Option<u64> {
-        let left_bytes = match self.scope.group().filter(|group| group.stored.has_leftovers) {
+        let orphaned_bytes = match self.scope.group().filter(|group| group.stored.has_orphaned_range) {
             Some(group) => {
-                let Leftovers { bytes, flushes } = group.leftovers?;
+                let OrphanedRange { bytes, flushes } = group.orphaned_range?;
                 if flushes == self.root.flushes { bytes } else { 0 }
             }
             None => 0,
         };
-        Some(left_bytes + self.kept_bytes())
+        Some(orphaned_bytes + self.retained_bytes())
     }
 
-    pub(crate) fn kept_bytes(&self) -> u64 {
-        self.unflushed_copies().map(|kept| kept.bytes).sum()
+    pub(crate) fn retained_bytes(&self) -> u64 {
+        self.unflushed_copies().map(|retained| retained.bytes).sum()
     }
 
     /// The last revision that the group has closed.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::model::head::retimed;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
 use crate::model::redirect::Need;
 use crate::model::root::Root;
@@ -16,12 +16,12 @@ use crate::model::transfer::is_shipped;
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::Effects;
 use crate::protocol::grant::Grant;
-use crate::protocol::locks::{GroupNumber, Held, Mode, TxnId};
+use crate::protocol::locks::{GroupNumber, LockHandle, LockMode, TxnId};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Granted {
+pub(crate) struct HeldLocks {
     pub txn: TxnId,
-    pub mode: Mode,
+    pub mode: LockMode,
     pub is_bucket: bool,
     /// In the order of their slots. The first is the home.
     pub grants: Vec<(GroupNumber, Grant)>,
@@ -31,43 +31,43 @@ pub(crate) struct Granted {
     pub wall_ms: u64,
 }
 
-impl Granted {
+impl HeldLocks {
     pub(crate) fn is_exclusive(&self) -> bool {
-        self.mode == Mode::Exclusive
+        self.mode == LockMode::Exclusive
     }
 
     pub(crate) fn grant_of(&self, slot: u16) -> Option<&Grant> {
-        Some(&self.grants[self.place_of(slot)?].1)
+        Some(&self.grants[self.index_of(slot)?].1)
     }
 
     pub(crate) fn meets(&self, need: Need) -> bool {
         match need {
             Need::Slot(slot) => self.grant_of(slot).is_some(),
             Need::Range(range) => (range.first..range.end).all(|slot| self.grant_of(slot).is_some()),
-            Need::Survey => self.is_bucket,
-            Need::Bucket => self.is_bucket && self.mode != Mode::Passing,
+            Need::AllGroups => self.is_bucket,
+            Need::Bucket => self.is_bucket && self.mode != LockMode::Passing,
             Need::Alignment => self.is_bucket && self.is_exclusive(),
         }
     }
 
-    fn place_of(&self, slot: u16) -> Option<usize> {
-        let place = self
+    fn index_of(&self, slot: u16) -> Option<usize> {
+        let index = self
             .grants
             .partition_point(|(_, grant)| grant.slots.bounds().end <= slot);
-        self.grants.get(place)?.1.slots.around(slot).map(|_| place)
+        self.grants.get(index)?.1.slots.around(slot).map(|_| index)
     }
 
     /// Which of the grants is asked for a record.
     pub(crate) fn source_of(&self, name: &[u8]) -> usize {
-        match names::home_of(name) {
-            Home::Slot(slot) => self.place_of(slot).expect("the job has been checked"),
-            Home::Everywhere | Home::Group => 0,
+        match names::owner_of(name) {
+            Owner::Slot(slot) => self.index_of(slot).expect("the job has been checked"),
+            Owner::Everywhere | Owner::Group => 0,
         }
     }
 
-    pub(crate) fn held(&self, place: usize) -> (GroupNumber, Held) {
-        let (txn, (group, Grant { ticket, .. })) = (self.txn, &self.grants[place]);
-        (*group, Held { txn, ticket: *ticket })
+    pub(crate) fn held(&self, index: usize) -> (GroupNumber, LockHandle) {
+        let (txn, (group, Grant { ticket, .. })) = (self.txn, &self.grants[index]);
+        (*group, LockHandle { txn, ticket: *ticket })
     }
 
     fn each<T>(&self, get: impl Fn(&Grant) -> T) -> impl Iterator<Item = T> {
@@ -106,22 +106,22 @@ impl Granted {
     }
 
     /// How far a group's time is behind the job's.
-    fn lag_ms(&self, place: usize) -> u64 {
-        let lag_ms = self.time_ms() - self.grants[place].1.time_ms;
+    fn lag_ms(&self, index: usize) -> u64 {
+        let lag_ms = self.time_ms() - self.grants[index].1.time_ms;
         if active(Mutant::TimeUntranslated) { 0 } else { lag_ms }
     }
 
     /// A record of a group, as the job is to see it.
-    pub(crate) fn translated(&self, place: usize, name: &[u8], record: Bytes) -> Bytes {
-        retimed(name, record, |expiry| expiry.at_ms.saturating_add(self.lag_ms(place)))
+    pub(crate) fn translated(&self, index: usize, name: &[u8], record: Bytes) -> Bytes {
+        retimed(name, record, |expiry| expiry.at_ms.saturating_add(self.lag_ms(index)))
     }
 
     /// Takes the heads out of the grants.
     pub(crate) fn take_heads(&mut self) -> BTreeMap<Name, Option<Bytes>> {
         let mut heads = BTreeMap::new();
-        for place in 0..self.grants.len() {
-            for (name, record) in std::mem::take(&mut self.grants[place].1.heads) {
-                let record = record.map(|record| self.translated(place, &name, record));
+        for index in 0..self.grants.len() {
+            for (name, record) in std::mem::take(&mut self.grants[index].1.heads) {
+                let record = record.map(|record| self.translated(index, &name, record));
                 heads.insert(name, record);
             }
         }
@@ -138,9 +138,9 @@ impl Granted {
     pub(crate) fn root(&self, salt: u64) -> Root {
         let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
         let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };
-        let held_until_ms = |(place, (_, grant)): (usize, &(_, Grant))| match grant.expiry_held_until_ms {
+        let held_until_ms = |(index, (_, grant)): (usize, &(_, Grant))| match grant.expiry_held_until_ms {
             0 => 0,
-            until_ms => until_ms.saturating_add(self.lag_ms(place)),
+            until_ms => until_ms.saturating_add(self.lag_ms(index)),
         };
         Root {
             salt,
@@ -177,12 +177,12 @@ impl Granted {
         // Only writes of keys take a revision by themselves, and the feed needs one for every change.
         let is_change = !writes.is_empty() && !active(Mutant::NoRevisionWithoutKeys);
         let revision = root.revision.max(before.revision + u64::from(is_change));
-        let of_group = |place: usize| Effects {
+        let of_group = |index: usize| Effects {
             revision,
             flushes: root.flushes,
             is_of_bucket: self.is_bucket,
             wall_ms: self.wall_ms,
-            expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(place))),
+            expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(index))),
             ..Effects::default()
         };
         let mut all = Vec::from_iter((0..self.grants.len()).map(of_group));
@@ -191,23 +191,23 @@ impl Granted {
             .into_iter()
             .filter(|(name, _)| is_shipped(name) && is_current(name))
         {
-            if names::home_of(&name) == Home::Everywhere {
+            if names::owner_of(&name) == Owner::Everywhere {
                 (all.iter_mut()).for_each(|effects| effects.writes.push((name.clone(), record.clone())));
                 continue;
             }
-            let place = self.source_of(&name);
-            let back = |record| retimed(&name, record, |expiry| expiry.at_ms.saturating_sub(self.lag_ms(place)));
+            let index = self.source_of(&name);
+            let back = |record| retimed(&name, record, |expiry| expiry.at_ms.saturating_sub(self.lag_ms(index)));
             let record = record.map(back);
-            all[place].writes.push((name, record));
+            all[index].writes.push((name, record));
         }
-        for (place, signal) in self.by_grant(signals) {
-            all[place].signals.push(signal);
+        for (index, signal) in self.by_grant(signals) {
+            all[index].signals.push(signal);
         }
         all
     }
 
     /// Each signal of a key, with the grant that has the key.
     pub(crate) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = (usize, Bytes)> {
-        (signals.into_iter()).filter_map(|signal| Some((self.place_of(slot_of(signal.get(1..)?))?, signal)))
+        (signals.into_iter()).filter_map(|signal| Some((self.index_of(slot_of(signal.get(1..)?))?, signal)))
     }
 }

@@ -14,11 +14,11 @@ use crate::state::leader::State;
 impl State {
     #[inline]
     pub(crate) fn note_event(&mut self, key: &[u8], change: KeyChange, has_new_expiry: bool) {
-        self.draft.deleted.expired += u32::from(change == KeyChange::Expired);
-        self.draft.deleted.evicted += u32::from(change == KeyChange::Evicted);
-        if self.moment.events != 0 {
+        self.write_set.deleted.expired += u32::from(change == KeyChange::Expired);
+        self.write_set.deleted.evicted += u32::from(change == KeyChange::Evicted);
+        if self.context.events != 0 {
             let key = Bytes::copy_from_slice(key);
-            self.draft.events.push(KeyEvent {
+            self.write_set.events.push(KeyEvent {
                 key,
                 change,
                 has_new_expiry,
@@ -29,10 +29,10 @@ impl State {
     /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the jobs that wait
     /// there would fail.
     pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
-        let (mut signals, mut seen) = (std::mem::take(&mut self.draft.signals), BTreeSet::new());
+        let (mut signals, mut seen) = (std::mem::take(&mut self.write_set.signals), BTreeSet::new());
         signals.retain(|signal| {
             let head = self
-                .draft
+                .write_set
                 .writes
                 .get(&self.root.head_name(&signal[1..]))
                 .flatten()
@@ -44,7 +44,7 @@ impl State {
 
     /// `None` deletes the head. The operation has mostly just read it, and then its name needs no allocation.
     pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
-        let (name, last_read) = (self.root.head_name(key), &self.draft.heads[0].0);
+        let (name, last_read) = (self.root.head_name(key), &self.write_set.heads[0].0);
         let name = if name[..] == last_read[..] {
             last_read.clone()
         } else {
@@ -59,12 +59,12 @@ impl State {
         if self.root.is_split {
             self.check_write(&name);
         }
-        self.draft.write(name, record);
+        self.write_set.write(name, record);
     }
 
     pub(crate) fn expire(&mut self, key: Bytes, traces: Traces) {
         self.remove(&key, traces, KeyChange::Expired);
-        self.draft.expired.push((key, traces));
+        self.write_set.expired.push((key, traces));
     }
 
     pub(crate) fn remove(&mut self, key: &[u8], traces: Traces, why: KeyChange) {
@@ -87,10 +87,10 @@ impl State {
         let generation = self.root.generation();
         if old_ms != new_ms {
             if let Some(at_ms) = old_ms {
-                self.draft.write(names::expiry(generation, at_ms, key), None);
+                self.write_set.write(names::expiry(generation, at_ms, key), None);
             }
             if let Some(at_ms) = new_ms {
-                self.draft
+                self.write_set
                     .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
                 self.sweep.on_expiry(at_ms);
             }
@@ -112,13 +112,13 @@ impl State {
         if !self.root.is_split {
             let name = names::note(self.root.notes);
             self.trims.on_note_of_key(&name);
-            self.draft.write(name, Some(note.encode()));
+            self.write_set.write(name, Some(note.encode()));
             self.root.notes += 1;
         } else if let Some(id) = id {
             let name = names::note_at(self.root.revision, id);
             self.trims.on_note_of_key(&name);
             self.on_slotted_note(&name);
-            self.draft.write(name, Some(note.encode()));
+            self.write_set.write(name, Some(note.encode()));
         }
     }
 
@@ -137,7 +137,7 @@ impl State {
             self.root.notes += 1;
             names::note(self.root.notes - 1)
         };
-        self.draft.write(name.clone(), Some(trim.encode()));
+        self.write_set.write(name.clone(), Some(trim.encode()));
         name
     }
 }

@@ -3,16 +3,16 @@
 use std::any::Any;
 use std::rc::Rc;
 
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::root::Root;
 use crate::state::background::backlog::Backlog;
-use crate::state::background::counts::{Count, Expiring};
-use crate::state::background::key_uses::Uses;
-use crate::state::background::sweep::Progress;
+use crate::state::background::counts::{ExpiringKeys, SizeCount};
+use crate::state::background::key_uses::KeyUses;
+use crate::state::background::sweep::SweepCursors;
 use crate::state::background::trims::Trims;
-use crate::state::changed_keys::Changed;
+use crate::state::changed_keys::ChangedKeys;
 use crate::state::deletions::Deletions;
-use crate::state::job::write_set::Draft;
+use crate::state::job::write_set::WriteSet;
 use crate::state::scope::Scope;
 
 #[derive(Default)]
@@ -21,25 +21,25 @@ pub(crate) struct State {
     /// The root before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
     pub deletions: Deletions,
-    pub sweep: Progress,
+    pub sweep: SweepCursors,
     pub trims: Trims,
     pub backlog: Backlog,
-    pub expiring: Option<Expiring>,
-    pub count: Option<Count>,
+    pub expiring: Option<ExpiringKeys>,
+    pub count: Option<SizeCount>,
     pub estimated_bytes: u64,
-    pub uses: Uses,
-    pub changed: Option<Changed>,
+    pub uses: KeyUses,
+    pub changed: Option<ChangedKeys>,
     /// The topic that the sweep trims next, and when it has begun to rest, or 0.
     pub trimming: (u64, u64),
     pub memos: Vec<Rc<dyn Any>>,
     pub scope: Scope,
-    pub moment: Moment,
-    pub draft: Draft,
+    pub context: JobContext,
+    pub write_set: WriteSet,
 }
 
 impl State {
     pub(crate) fn revision(&mut self) -> u64 {
-        *self.draft.revision.get_or_insert_with(|| {
+        *self.write_set.revision.get_or_insert_with(|| {
             self.root.revision += 1;
             self.root.revision
         })
@@ -47,19 +47,19 @@ impl State {
 
     /// New revisions are above this.
     pub(crate) fn revision_min(&self) -> u64 {
-        self.moment.revision_min + self.root.restored.revision_min
+        self.context.revision_min + self.root.restored.revision_min
     }
 
     /// Forgets all that it knew of the records: they are those of this root now.
     pub(crate) fn begin_anew(&mut self, root: Root) {
-        let mut moment = self.moment;
-        moment.time_ms = moment.time_ms.wrapping_add(root.restored.time_shift_ms);
+        let mut context = self.context;
+        context.time_ms = context.time_ms.wrapping_add(root.restored.time_shift_ms);
         *self = Self {
             root,
             stored_root: self.stored_root,
-            moment,
+            context,
             scope: std::mem::take(&mut self.scope),
-            draft: std::mem::take(&mut self.draft),
+            write_set: std::mem::take(&mut self.write_set),
             ..Self::default()
         };
         self.deletions.any = root.revision;

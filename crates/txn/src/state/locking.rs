@@ -6,9 +6,9 @@ use crate::model::context::Blocking;
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names;
 use crate::model::redirect::Obstacle;
-use crate::model::slots::{Slots, slot_of};
+use crate::model::slots::{SlotSet, slot_of};
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::{Held, Mode, TxnId};
+use crate::protocol::locks::{LockHandle, LockMode, TxnId};
 use crate::protocol::turns::Rank;
 use crate::state::group::claims::Claim;
 use crate::state::group::locks::Lock;
@@ -25,7 +25,7 @@ const KEY_CLAIMS_MAX: usize = 256;
 impl State {
     /// The running job's client claims a key. A claim that it has already is not extended.
     pub(crate) fn claim(&mut self, rank: Rank, key: &[u8]) {
-        let (asker, until_ms) = (self.moment.asker, self.moment.time_ms + CLAIM_MS);
+        let (asker, until_ms) = (self.context.asker, self.context.time_ms + CLAIM_MS);
         let claims = &mut self.group().locks.claims;
         if key.len() > KEY_BYTES_MAX || claims.count >= CLAIMS_MAX {
             return;
@@ -39,12 +39,12 @@ impl State {
 
     pub(crate) fn end_claims(&mut self, rank: Rank) {
         let group = self.scope.group_mut().expect("the job runs in a group");
-        (group.locks).end_claims(|claim| claim.rank == rank, &mut self.draft.plain_signals);
+        (group.locks).end_claims(|claim| claim.rank == rank, &mut self.write_set.plain_signals);
     }
 
     /// Keeps a blocking job within the group from writing the head of a key that an earlier client has claimed.
     pub(crate) fn claim_against(&self, slot: u16, name: &[u8]) -> Option<Obstacle> {
-        let asker = self.moment.asker;
+        let asker = self.context.asker;
         if asker.blocking == Blocking::No || !names::is_head(name) {
             return None;
         }
@@ -53,13 +53,13 @@ impl State {
             since_wall_ms: asker.since_wall_ms,
             id: 0,
         };
-        let ahead = claims.ahead_of(&Slots::from_iter([slot]), asker.since_us, rank);
+        let ahead = claims.ahead_of(&SlotSet::from_iter([slot]), asker.since_us, rank);
         (ahead.iter().any(|(_, key)| key[..] == name[8..])).then_some(Obstacle::Locked(slot))
     }
 
     /// The lock, if the group has had it without a break. Its coordinator has just been heard.
-    pub(crate) fn lock_of(&mut self, held: Held) -> Option<&mut Lock> {
-        let now_ms = self.moment.time_ms;
+    pub(crate) fn lock_of(&mut self, held: LockHandle) -> Option<&mut Lock> {
+        let now_ms = self.context.time_ms;
         let lock = self.group().locks.held.get_mut(&held.txn)?;
         lock.heard_ms = now_ms;
         (lock.ticket == held.ticket || active(Mutant::TicketUnchecked)).then_some(lock)
@@ -67,20 +67,20 @@ impl State {
 
     pub(crate) fn unlock(&mut self, txn: TxnId) {
         let group = self.scope.group_mut().expect("the job runs in a group");
-        group.locks.release(txn, &mut self.draft.plain_signals);
+        group.locks.release(txn, &mut self.write_set.plain_signals);
     }
 
     /// Their jobs begin again, since the records that they read are about to be deleted or moved.
     pub(crate) fn end_passing_locks(&mut self) {
         let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
-        let passing = held.filter(|(_, lock)| lock.mode == Mode::Passing);
+        let passing = held.filter(|(_, lock)| lock.mode == LockMode::Passing);
         for txn in Vec::from_iter(passing.map(|(txn, _)| *txn)) {
             self.unlock(txn);
         }
     }
 
-    pub(crate) fn may_read(&mut self, held: Held) -> bool {
-        self.draft.is_provisional = true;
+    pub(crate) fn may_read(&mut self, held: LockHandle) -> bool {
+        self.write_set.is_provisional = true;
         self.lock_of(held).is_some()
     }
 }

@@ -6,17 +6,17 @@ use crate::state::leader::State;
 
 impl State {
     pub(crate) fn savepoint(&mut self) -> Savepoint {
-        let draft = &mut self.draft;
+        let write_set = &mut self.write_set;
         Savepoint {
-            mark: draft.writes.mark(),
+            mark: write_set.writes.mark(),
             root: self.root,
-            replies_bytes: draft.replies.len(),
-            signals: draft.signals.len(),
-            published: draft.published.len(),
-            told_bytes: draft.told_bytes,
-            expired: draft.expired.len(),
-            events: draft.events.len(),
-            deleted: draft.deleted,
+            replies_bytes: write_set.replies.len(),
+            signals: write_set.signals.len(),
+            published: write_set.published.len(),
+            told_bytes: write_set.told_bytes,
+            expired: write_set.expired.len(),
+            events: write_set.events.len(),
+            deleted: write_set.deleted,
         }
     }
 
@@ -29,13 +29,13 @@ impl State {
     }
 
     fn keep(&mut self, savepoint: Savepoint) {
-        self.draft.writes.keep(savepoint.mark);
+        self.write_set.writes.keep(savepoint.mark);
     }
 
     /// Takes a refused operation back. Its error may show that a key has expired, so such keys stay deleted: the next
     /// leader's time may be a little earlier.
     fn refuse(&mut self, savepoint: Savepoint) {
-        let expired = self.draft.expired.split_off(savepoint.expired);
+        let expired = self.write_set.expired.split_off(savepoint.expired);
         self.undo(savepoint);
         for (key, traces) in expired {
             self.expire(key, traces);
@@ -44,18 +44,18 @@ impl State {
 
     /// An abort will keep all that the job has done up to here.
     pub(crate) fn settle(&mut self) {
-        if self.draft.obstacle.is_some() {
+        if self.write_set.obstacle.is_some() {
             return;
         }
         self.keep_all();
-        self.draft.fallback = Some(self.savepoint());
+        self.write_set.fallback = Some(self.savepoint());
     }
 
     /// The same for a job that is over.
     #[inline]
     pub(crate) fn keep_all(&mut self) {
-        if let Some(fallback) = self.draft.fallback.take() {
-            if self.draft.fed.is_on {
+        if let Some(fallback) = self.write_set.fallback.take() {
+            if self.write_set.feed_buffer.is_on {
                 self.feed_since(&fallback);
             }
             self.keep(fallback);
@@ -64,9 +64,9 @@ impl State {
 
     /// Takes back all that is not settled.
     pub(crate) fn abort(&mut self) {
-        let fallback = self.draft.fallback.take().unwrap_or_else(|| self.savepoint());
-        self.draft.replies.truncate(fallback.replies_bytes);
-        self.draft.replies.shrink_to_fit();
+        let fallback = self.write_set.fallback.take().unwrap_or_else(|| self.savepoint());
+        self.write_set.replies.truncate(fallback.replies_bytes);
+        self.write_set.replies.shrink_to_fit();
         self.undo(fallback);
     }
 
@@ -76,13 +76,13 @@ impl State {
             revision: self.root.revision,
             ..savepoint.root
         };
-        let draft = &mut self.draft;
-        draft.writes.undo(savepoint.mark);
-        draft.signals.truncate(savepoint.signals);
-        draft.published.truncate(savepoint.published);
-        draft.told_bytes = savepoint.told_bytes;
-        draft.events.truncate(savepoint.events);
-        draft.deleted = savepoint.deleted;
-        draft.waits.clear();
+        let write_set = &mut self.write_set;
+        write_set.writes.undo(savepoint.mark);
+        write_set.signals.truncate(savepoint.signals);
+        write_set.published.truncate(savepoint.published);
+        write_set.told_bytes = savepoint.told_bytes;
+        write_set.events.truncate(savepoint.events);
+        write_set.deleted = savepoint.deleted;
+        write_set.waits.clear();
     }
 }

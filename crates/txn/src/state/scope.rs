@@ -3,9 +3,9 @@
 use crate::model::redirect::{Need, Obstacle};
 use crate::model::slots::SLOTS;
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::state::group::Group;
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// Where a database runs its jobs.
 #[derive(Default)]
@@ -15,14 +15,14 @@ pub(crate) enum Scope {
     Whole,
     Group(Box<Group>),
     /// At a coordinator, for one attempt of one job.
-    Transaction(Box<Granted>),
+    Transaction(Box<HeldLocks>),
 }
 
 impl Scope {
     #[inline]
-    pub(crate) fn granted(&self) -> Option<&Granted> {
-        let Self::Transaction(granted) = self else { return None };
-        Some(granted)
+    pub(crate) fn held_locks(&self) -> Option<&HeldLocks> {
+        let Self::Transaction(locks) = self else { return None };
+        Some(locks)
     }
 
     #[inline]
@@ -37,16 +37,16 @@ impl Scope {
         Some(group)
     }
 
-    pub(crate) fn obstacle_at(&self, slot: u16, mode: Mode) -> Option<Obstacle> {
+    pub(crate) fn obstacle_at(&self, slot: u16, mode: LockMode) -> Option<Obstacle> {
         let passes = active(match mode {
-            Mode::Exclusive => Mutant::WritePassesLock,
+            LockMode::Exclusive => Mutant::WritePassesLock,
             _ => Mutant::ReadPassesLock,
         });
         match self {
             Self::Group(group) if group.slots().contains(slot) => {
                 (group.locks.bars(slot, mode) && !passes).then_some(Obstacle::Locked(slot))
             }
-            Self::Transaction(granted) if granted.grant_of(slot).is_some() => None,
+            Self::Transaction(locks) if locks.grant_of(slot).is_some() => None,
             Self::Group(_) | Self::Transaction(_) => Some(Obstacle::Needs(Need::Slot(slot))),
             Self::Whole => None,
         }
@@ -56,7 +56,7 @@ impl Scope {
         match self {
             Self::Whole => true,
             Self::Group(group) => group.is_alone(),
-            Self::Transaction(granted) => granted.meets(need),
+            Self::Transaction(locks) => locks.meets(need),
         }
     }
 
@@ -65,7 +65,7 @@ impl Scope {
         Some(match self {
             Self::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),
             Self::Group(group) => group.locks.first_barred(first, group.slots().end),
-            Self::Transaction(granted) => granted.grant_of(first)?.slots.around(first)?.end,
+            Self::Transaction(locks) => locks.grant_of(first)?.slots.around(first)?.end,
             Self::Whole => SLOTS,
         })
     }

@@ -5,20 +5,20 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::slots::SLOTS;
 use crate::model::transfer::is_copied;
-use crate::state::background::counts::Count;
+use crate::state::background::counts::SizeCount;
 use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
     #[inline]
     pub(crate) fn has_size(&self) -> bool {
-        self.moment.size.bytes_max > 0
+        self.context.size.bytes_max > 0
     }
 
     /// The bucket's limit. A group has the share of its slots.
     pub(crate) fn bytes_max(&self) -> u64 {
         let slots = self.scope.group().map_or(SLOTS, |group| group.slots().len());
-        (u128::from(self.moment.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
+        (u128::from(self.context.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
     }
 
     #[inline]
@@ -30,7 +30,7 @@ impl State {
     #[inline]
     pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
         if self.counts_bytes() {
-            self.draft.lengths.insert(name.clone(), length);
+            self.write_set.lengths.insert(name.clone(), length);
         }
     }
 
@@ -48,17 +48,18 @@ impl State {
 
     /// What the job's writes add to the size, as far as their names are among these.
     pub(crate) fn growth(&self, is_among: impl Fn(&Name) -> bool) -> i64 {
-        if self.draft.writes.bytes() == 0 {
+        if self.write_set.writes.bytes() == 0 {
             return 0;
         }
         let (start, end) = self.counted();
         let range = Range::forwards(start, end, 1);
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
-        let writes = self.draft.writes.within(&range);
+        let writes = self.write_set.writes.within(&range);
         writes
             .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
             .map(|(name, record)| {
-                weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
+                weight(name, record.map(|record| record.len()))
+                    - weight(name, self.write_set.lengths.get(name).copied())
             })
             .sum()
     }
@@ -68,15 +69,15 @@ impl State {
         self.update_size_of_copy();
         let count = self.count.take();
         if !self.counts_bytes() {
-            if self.draft.writes.bytes() > 0 {
+            if self.write_set.writes.bytes() > 0 {
                 self.root.bytes = None;
             }
         } else if let Some(bytes) = self.root.bytes {
             self.root.bytes = Some(bytes.saturating_add_signed(self.growth(|_| true)));
-        } else if let Some(Count { from, bytes }) = count {
+        } else if let Some(SizeCount { from, bytes }) = count {
             let bytes = bytes.saturating_add_signed(self.growth(|name| *name < from));
             if from < self.counted().1 {
-                self.count = Some(Count { from, bytes });
+                self.count = Some(SizeCount { from, bytes });
             } else {
                 self.root.bytes = Some(bytes);
             }

@@ -5,13 +5,13 @@ use crate::fuzzing::{group, reply_to};
 use crate::model::feed::calls::Checkpoint;
 use crate::model::slots::SlotRange;
 use crate::participant::checkpoints::{BURST, EVERY_MS, KEPT_MS_MIN};
-use crate::protocol::checkpoints::{Alignment, Standing};
+use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::{Reply, Request};
 
-fn align(group: &mut Memory, alignment: Alignment) -> Standing {
+fn align(group: &mut Memory, alignment: Alignment) -> GroupRevisions {
     match reply_to(&Request::Align(alignment).job(), group) {
-        Some(Reply::Standing(standing)) => standing,
-        other => panic!("{other:?} is no standing"),
+        Some(Reply::Revisions(revisions)) => revisions,
+        other => panic!("{other:?} has no revisions"),
     }
 }
 

@@ -38,13 +38,13 @@ fn a_client_yields_only_to_one_that_is_earlier_by_both_arrival_and_rank() {
 
 /// A later call of the claimant may seem to have arrived after this job, and would then wait for it.
 #[test]
-fn so_does_a_job_within_the_group() {
+fn a_job_within_the_group_yields_by_both_arrival_and_rank_too() {
     let one = claimed();
     let state = &mut *one.database.tx.state();
     let name = state.root.head_name(b"queue");
-    (state.moment.asker.since_us, state.moment.asker.blocking) = (101, Blocking::Yes);
+    (state.context.asker.since_us, state.context.asker.blocking) = (101, Blocking::Yes);
     for (since_wall_ms, is_held_up) in [(6, true), (4, false)] {
-        state.moment.asker.since_wall_ms = since_wall_ms;
+        state.context.asker.since_wall_ms = since_wall_ms;
         assert_eq!(state.claim_against(slot_of(b"queue"), &name).is_some(), is_held_up);
     }
 }
@@ -59,7 +59,7 @@ fn a_claim_ends_when_its_call_is_cancelled() {
 }
 
 #[test]
-fn a_claim_lapses_although_it_is_made_again() {
+fn a_claim_expires_although_it_is_made_again() {
     let mut one = claimed();
     one.pass(CLAIM_MS - 1);
     one.sweep();

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use crate::coordinator::routing::map::Map;
-use crate::coordinator::task::{Link, Report, Routine};
+use crate::coordinator::task::{CoordinatorTask, Link, Report};
 use crate::database::memory::Memory;
 use crate::fuzzing::{group, reply_to};
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::step::Ending;
-use crate::protocol::locks::{GroupNumber, Held, Mode, Wanted};
+use crate::protocol::locks::{GroupNumber, LockHandle, LockMode, LockRequest};
 use crate::protocol::requests::{Reads, Reply, Request};
 
 pub(crate) fn ask(group: &mut Memory, request: Request) -> Reply {
@@ -16,10 +16,10 @@ pub(crate) fn ask(group: &mut Memory, request: Request) -> Reply {
 }
 
 /// Locks free slots for a writer.
-pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> Held {
-    let wanted = Wanted {
+pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> LockHandle {
+    let wanted = LockRequest {
         txn: 1,
-        mode: Mode::Exclusive,
+        mode: LockMode::Exclusive,
         slots: slots.into(),
         age_ms: 0,
         round: 0,
@@ -28,15 +28,15 @@ pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> Held {
         panic!("nobody else has a lock");
     };
     let (txn, ticket) = (1, grant.ticket);
-    Held { txn, ticket }
+    LockHandle { txn, ticket }
 }
 
 /// `count` is a power of two.
 pub(crate) fn equal_groups(count: u16) -> Vec<Memory> {
     let width = SLOTS / count;
-    let slots = |place| SlotRange {
-        first: place * width,
-        end: (place + 1) * width,
+    let slots = |index| SlotRange {
+        first: index * width,
+        end: (index + 1) * width,
     };
     (0..count).map(slots).map(group).collect()
 }
@@ -50,17 +50,17 @@ pub(crate) fn drive<F: Future<Output = ()> + 'static>(
         .iter()
         .map(|group| group.moment.split.expect("it is split").slots.first);
     let map = Rc::new(Map::new(firsts.zip(0..), false));
-    let (mut routine, mut called) = (Routine::new(map.clone(), groups[0].moment, run), Vec::new());
+    let (mut task, mut called) = (CoordinatorTask::new(map.clone(), groups[0].moment, run), Vec::new());
     for now_ms in 0..100 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };
             called.push(call.group);
             let ending = groups[call.group as usize].call(&call.job).ending;
             if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
-                routine.on_answer(number, Some(&replies));
+                task.on_answer(number, Some(&replies));
             }
         }
     }
-    assert!(routine.is_over(), "it does not end");
+    assert!(task.is_over(), "it does not end");
     called
 }

@@ -5,36 +5,36 @@ use std::rc::Rc;
 use crate::coordinator::commit::Coordinator;
 use crate::coordinator::commit::passing_locks::{AGAIN_MS, lock};
 use crate::coordinator::routing::map::Map;
-use crate::coordinator::task::{Report, Routine};
+use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::fuzzing::group;
 use crate::language::ListedPage;
 use crate::model::slots::{SLOTS, SlotRange};
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::protocol::requests::{Reads, Request};
 use crate::tests::groups::{drive, equal_groups};
 
 #[test]
 fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
     let map = Rc::new(Map::new([(0, 0), (SLOTS / 2, 1)], false));
-    let mut moment = group(SlotRange::ALL).moment;
-    moment.has_split_recovery = true;
-    let mut routine = Routine::new(map.clone(), moment, async |link| {
+    let mut context = group(SlotRange::ALL).moment;
+    context.has_split_recovery = true;
+    let mut task = CoordinatorTask::new(map.clone(), context, async |link| {
         let (all, reads) = (SlotRange::ALL.into(), Reads::default());
         assert!(
             Coordinator::new(link, None)
-                .lock(&all, Mode::Exclusive, &reads)
+                .lock(&all, LockMode::Exclusive, &reads)
                 .await
                 .is_none()
         );
     });
     for now_ms in [0, 1, 1 + AGAIN_MS] {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };
             assert_eq!(call.job.as_bytes(), Request::Serves.job().as_bytes());
-            routine.on_answer(call.number.expect("it waits"), None);
+            task.on_answer(call.number.expect("it waits"), None);
         }
     }
-    assert!(routine.is_over());
+    assert!(task.is_over());
 }
 
 #[test]
@@ -48,8 +48,8 @@ fn a_page_of_scan_asks_few_groups_and_statistics_ask_all() {
     ] {
         let count = asked.clone().count();
         let called = drive(&mut equal_groups(128), async move |link| {
-            let granted = lock(&link, page).await.expect("all groups answer");
-            assert_eq!((granted.grants.len(), granted.is_bucket), (count, is_bucket));
+            let locks = lock(&link, page).await.expect("all groups answer");
+            assert_eq!((locks.grants.len(), locks.is_bucket), (count, is_bucket));
         });
         assert_eq!(called, Vec::from_iter(asked), "{page:?}");
     }

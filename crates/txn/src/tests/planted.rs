@@ -4,7 +4,7 @@ use std::panic::catch_unwind;
 use std::rc::Rc;
 
 use crate::coordinator::routing::map::{Map, Needs};
-use crate::coordinator::task::{Report, Routine};
+use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
 use crate::fuzzing::group;
@@ -19,7 +19,7 @@ use crate::model::slots::SlotRange;
 use crate::model::step::Ending;
 use crate::mutants::{ACTIVE, Mutant};
 use crate::protocol::effects::Effects;
-use crate::protocol::locks::{Held, Mode, Wanted};
+use crate::protocol::locks::{LockHandle, LockMode, LockRequest};
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::protocol::split::Piece;
 use crate::tests::groups::ask;
@@ -62,8 +62,8 @@ fn job(may_write: bool) -> Job {
     writer.finish()
 }
 
-fn request(mode: Mode, slot: u16, round: u32) -> Request {
-    let wanted = Wanted {
+fn request(mode: LockMode, slot: u16, round: u32) -> Request {
+    let wanted = LockRequest {
         txn: 1,
         mode,
         slots: [slot].into_iter().collect(),
@@ -73,21 +73,21 @@ fn request(mode: Mode, slot: u16, round: u32) -> Request {
     Request::Lock(wanted, Reads::default())
 }
 
-fn lock(group: &mut Memory, mode: Mode) -> Held {
+fn lock(group: &mut Memory, mode: LockMode) -> LockHandle {
     held_by(ask(group, request(mode, 7, 0)))
 }
 
-fn held_by(reply: Reply) -> Held {
+fn held_by(reply: Reply) -> LockHandle {
     let Reply::Granted(grant) = reply else {
         panic!("{reply:?}")
     };
     let (txn, ticket) = (1, grant.ticket);
-    Held { txn, ticket }
+    LockHandle { txn, ticket }
 }
 
-fn prepare(group: &mut Memory, held: Held) -> Reply {
-    let (home, effects) = (2, Effects::default());
-    ask(group, Request::Prepare { held, home, effects })
+fn prepare(group: &mut Memory, held: LockHandle) -> Reply {
+    let (primary, effects) = (2, Effects::default());
+    ask(group, Request::Prepare { held, primary, effects })
 }
 
 /// Its node has run it as a transaction meanwhile.
@@ -96,7 +96,7 @@ fn a_late_copy_of_a_redirected_call_does_not_run() {
     let mut one = Memory::new(Languages::default().with(OfBucket));
     one.moment.split = group(SlotRange::ALL).moment.split;
     let (held, call) = (
-        lock(&mut one, Mode::Shared),
+        lock(&mut one, LockMode::Shared),
         CallId {
             caller: 5,
             lane: 0,
@@ -113,38 +113,38 @@ fn a_late_copy_of_a_redirected_call_does_not_run() {
 #[test]
 fn a_lock_that_went_with_its_leader_is_not_prepared() {
     let mut one = group(SlotRange::ALL);
-    let held = lock(&mut one, Mode::Exclusive);
+    let held = lock(&mut one, LockMode::Exclusive);
     one.change_leader();
     assert_eq!(prepare(&mut one, held), Reply::Lost);
 }
 
 #[test]
-fn nor_is_it_when_a_late_request_has_taken_it_again() {
+fn a_lost_lock_is_not_prepared_when_a_late_request_has_taken_it_again() {
     let mut one = group(SlotRange::ALL);
-    let held = lock(&mut one, Mode::Exclusive);
+    let held = lock(&mut one, LockMode::Exclusive);
     one.change_leader();
-    lock(&mut one, Mode::Exclusive);
+    lock(&mut one, LockMode::Exclusive);
     assert_eq!(prepare(&mut one, held), Reply::Lost);
 }
 
 /// A leader that is deposed without knowing it lacks the decision of its successor.
 #[test]
-fn a_home_says_aborted_only_once_a_majority_has_confirmed_it() {
+fn a_primary_says_aborted_only_once_a_majority_has_confirmed_it() {
     assert!(!group(SlotRange::ALL).call(&Request::Outcome(1).job()).is_provisional);
 }
 
 /// Its successor may have let others write.
 #[test]
-fn nor_does_a_leader_confirm_a_reader_alone() {
+fn a_leader_does_not_confirm_a_reader_alone() {
     let mut one = group(SlotRange::ALL);
-    let held = lock(&mut one, Mode::Shared);
+    let held = lock(&mut one, LockMode::Shared);
     assert!(!one.call(&Request::Confirm(held).job()).is_provisional);
 }
 
 /// The asker would call a child that may never get them.
 #[test]
-fn nor_does_it_say_alone_that_slots_have_left() {
-    let done = group(SlotRange { first: 0, end: 5 }).call(&request(Mode::Shared, 7, 0).job());
+fn a_leader_does_not_say_alone_that_slots_have_left() {
+    let done = group(SlotRange { first: 0, end: 5 }).call(&request(LockMode::Shared, 7, 0).job());
     assert!(matches!(&done.ending, Ending::Answered(replies) if decode(&replies.0) == Some(Reply::Moved(5))));
     assert!(!done.is_provisional);
 }
@@ -154,7 +154,7 @@ fn nor_does_it_say_alone_that_slots_have_left() {
 fn a_job_that_needs_more_slots_gives_its_own_back_first() {
     let (mut one, map) = (group(SlotRange::ALL), Rc::new(Map::new([(0, 0)], false)));
     let languages = Languages::default().with(OfBucket);
-    let mut routine = Routine::transaction(
+    let mut task = CoordinatorTask::transaction(
         map.clone(),
         one.moment,
         languages,
@@ -164,7 +164,7 @@ fn a_job_that_needs_more_slots_gives_its_own_back_first() {
     );
     let mut grants = 0;
     for now_ms in 0..100 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let call = match report {
                 Report::Call(call) => call,
                 Report::InDoubt(_) => continue,
@@ -174,7 +174,7 @@ fn a_job_that_needs_more_slots_gives_its_own_back_first() {
                 panic!("it waits for itself");
             };
             grants += usize::from(matches!(decode(&replies.0), Some(Reply::Granted(_))));
-            call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
+            call.number.inspect(|number| task.on_answer(*number, Some(&replies)));
         }
     }
     panic!("it has no answer");
@@ -203,7 +203,7 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
     );
     let mut needs = Needs::default();
     needs.add(Need::Bucket);
-    let mut routine = Routine::transaction(
+    let mut task = CoordinatorTask::transaction(
         map.clone(),
         groups[0].moment,
         languages,
@@ -213,7 +213,7 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
     );
     let mut locks = 0;
     for now_ms in 0..100 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else {
                 return assert_eq!(locks, 4, "{report:?}");
             };
@@ -224,7 +224,7 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
                 _ => {}
             }
             if let (Ending::Answered(replies), Some(number)) = (group.call(&call.job).ending, call.number) {
-                routine.on_answer(number, Some(&replies));
+                task.on_answer(number, Some(&replies));
             }
         }
     }
@@ -241,13 +241,13 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
         group(SlotRange { first, end })
     }));
     let map = Rc::new(Map::new(firsts.into_iter().zip(0..), false));
-    let (other, mut needs) = (lock(&mut groups[0], Mode::Exclusive), Needs::default());
+    let (other, mut needs) = (lock(&mut groups[0], LockMode::Exclusive), Needs::default());
     needs.add(Need::Bucket);
-    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
-    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
+    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut held = 0;
     for now_ms in 0..18 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { return };
             let group = &mut groups[call.group as usize];
             if call.wait_ms > 0 && call.group == 0 {
@@ -259,7 +259,7 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
             };
             held += i32::from(matches!(decode(&replies.0), Some(Reply::Granted(_))));
             held -= i32::from(matches!(request, Some(Request::Confirm(_))));
-            call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
+            call.number.inspect(|number| task.on_answer(*number, Some(&replies)));
         }
     }
     panic!("it has no answer");
@@ -269,12 +269,12 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
 #[test]
 fn a_transaction_waits_twice_as_long_after_each_refusal() {
     let mut busy = group(SlotRange::ALL);
-    lock(&mut busy, Mode::Exclusive);
+    lock(&mut busy, LockMode::Exclusive);
     busy.moment.may_wait = false;
     let (map, mut needs) = (Rc::new(Map::new([(0, 0)], false)), Needs::default());
     needs.add(Need::Bucket);
     let languages = Languages::default().with(OfBucket);
-    let mut routine = Routine::transaction(
+    let mut task = CoordinatorTask::transaction(
         map.clone(),
         busy.moment,
         languages,
@@ -284,11 +284,11 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
     );
     let mut waits_ms = Vec::new();
     for now_ms in (0..3_000).step_by(100) {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };
             waits_ms.push(call.wait_ms);
             if let (Ending::Answered(replies), Some(number)) = (busy.call(&call.job).ending, call.number) {
-                routine.on_answer(number, Some(&replies));
+                task.on_answer(number, Some(&replies));
             }
         }
     }
@@ -299,20 +299,20 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
 #[test]
 fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group() {
     let mut groups = [(0, 5), (5, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
-    lock(&mut groups[1], Mode::Exclusive);
+    lock(&mut groups[1], LockMode::Exclusive);
     (groups[1].moment.may_wait, groups[0].moment.has_split_recovery) = (false, true);
     let (map, mut needs) = (Rc::new(Map::new([(0, 0), (5, 1)], false)), Needs::default());
     needs.add(Need::Bucket);
-    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
-    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
+    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..30 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };
             asked.push((call.group, call.wait_ms));
             let ending = groups[call.group as usize].call(&call.job).ending;
             if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
-                routine.on_answer(number, Some(&replies));
+                task.on_answer(number, Some(&replies));
             }
         }
     }
@@ -327,11 +327,11 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
         [(0, 100), (100, 200), (200, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
     let (mut map, mut needs) = (Rc::new(Map::new([(0, 0), (100, 1)], false)), Needs::default());
     needs.add(Need::Bucket);
-    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
-    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
+    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..100 {
-        for report in routine.go_on(now_ms, 0, &map) {
+        for report in task.advance(now_ms, 0, &map) {
             let call = match report {
                 Report::Call(call) => call,
                 Report::Narrowed(1, 200) => {
@@ -343,7 +343,7 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
             asked.extend(matches!(Request::of(&call.job), Some(Request::Lock(..))).then_some(call.group));
             let ending = groups[call.group as usize].call(&call.job).ending;
             if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
-                routine.on_answer(number, Some(&replies));
+                task.on_answer(number, Some(&replies));
             }
         }
     }
@@ -354,20 +354,20 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
 #[test]
 fn a_lock_is_not_taken_for_one_on_other_slots() {
     let mut one = group(SlotRange::ALL);
-    lock(&mut one, Mode::Exclusive);
-    assert_eq!(ask(&mut one, request(Mode::Exclusive, 8, 1)), Reply::Lost);
+    lock(&mut one, LockMode::Exclusive);
+    assert_eq!(ask(&mut one, request(LockMode::Exclusive, 8, 1)), Reply::Lost);
 }
 
 /// The coordinator gives a lock back to wait for a lower one, and its next request overtakes that.
 #[test]
 fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
     let mut one = group(SlotRange::ALL);
-    let given_back = lock(&mut one, Mode::Exclusive);
+    let given_back = lock(&mut one, LockMode::Exclusive);
     one.moment.seed += 1;
-    let held = held_by(ask(&mut one, request(Mode::Exclusive, 7, 1)));
+    let held = held_by(ask(&mut one, request(LockMode::Exclusive, 7, 1)));
     ask(&mut one, Request::Confirm(given_back));
     assert_eq!(
-        lock(&mut one, Mode::Exclusive),
+        lock(&mut one, LockMode::Exclusive),
         held,
         "a late copy of the first request"
     );
@@ -379,7 +379,10 @@ fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
 fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have_left() {
     let mut parent = group(SlotRange { first: 0, end: 100 });
     parent.moment.revision_min = 1 << 44;
-    assert_eq!(ask(&mut parent, request(Mode::Exclusive, 100, 0)), Reply::Moved(100));
+    assert_eq!(
+        ask(&mut parent, request(LockMode::Exclusive, 100, 0)),
+        Reply::Moved(100)
+    );
     assert!(matches!(ask(&mut parent, Request::Begin(100)), Reply::Begun { .. }));
 }
 
@@ -394,8 +397,11 @@ fn each_planted_bug_fails_its_test() {
             Mutant::WaitsInHeldGroup,
             a_job_that_needs_more_slots_gives_its_own_back_first,
         ),
-        (Mutant::ConfirmsAlone, nor_does_a_leader_confirm_a_reader_alone),
-        (Mutant::MovedBeforeCommit, nor_does_it_say_alone_that_slots_have_left),
+        (Mutant::ConfirmsAlone, a_leader_does_not_confirm_a_reader_alone),
+        (
+            Mutant::MovedBeforeCommit,
+            a_leader_does_not_say_alone_that_slots_have_left,
+        ),
         (Mutant::RedirectUnstored, a_late_copy_of_a_redirected_call_does_not_run),
         (
             Mutant::PrepareWithoutLock,
@@ -403,11 +409,11 @@ fn each_planted_bug_fails_its_test() {
         ),
         (
             Mutant::TicketUnchecked,
-            nor_is_it_when_a_late_request_has_taken_it_again,
+            a_lost_lock_is_not_prepared_when_a_late_request_has_taken_it_again,
         ),
         (
             Mutant::AbortUnconfirmed,
-            a_home_says_aborted_only_once_a_majority_has_confirmed_it,
+            a_primary_says_aborted_only_once_a_majority_has_confirmed_it,
         ),
         (Mutant::LatePieceTaken, a_new_group_takes_no_piece_of_an_earlier_attempt),
         (Mutant::ReaderUnconfirmed, a_reader_that_has_lost_a_lock_reads_again),

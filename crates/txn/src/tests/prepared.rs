@@ -22,7 +22,14 @@ fn prepare_large(group: &mut Memory, meanwhile: impl FnOnce(&mut Memory)) -> Rep
         writes: vec![(name, Some(record.into()))],
         ..Effects::default()
     };
-    ask(group, Request::Prepare { held, home: 2, effects })
+    ask(
+        group,
+        Request::Prepare {
+            held,
+            primary: 2,
+            effects,
+        },
+    )
 }
 
 fn turn_feed_on(group: &mut Memory) -> bool {
@@ -31,11 +38,11 @@ fn turn_feed_on(group: &mut Memory) -> bool {
         revision_min: 0,
         checkpoint: None,
     };
-    matches!(ask(group, Request::Align(alignment)), Reply::Standing(_))
+    matches!(ask(group, Request::Align(alignment)), Reply::Revisions(_))
 }
 
 #[test]
-fn a_share_that_no_entry_could_hold_twice_never_meets_the_feed() {
+fn effects_that_no_entry_could_hold_twice_never_meet_the_feed() {
     let mut one = group(SlotRange::ALL);
     assert_eq!(prepare_large(&mut one, |_| {}), Reply::Done);
     assert!(!turn_feed_on(&mut one));

@@ -4,7 +4,7 @@ use std::panic::catch_unwind;
 
 use bytes::Bytes;
 
-use crate::coordinator::reconciling::{Records, reconcile};
+use crate::coordinator::reconciling::{SharedRecords, reconcile};
 use crate::coordinator::split::copy::{Child, split};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
@@ -15,7 +15,7 @@ use crate::mutants::{ACTIVE, Mutant};
 use crate::protocol::effects::{Effects, RECONCILED};
 use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
-use crate::state::group::recovery_action::Errand;
+use crate::state::group::recovery_action::RecoveryAction;
 use crate::tests::groups::{ask, drive, equal_groups, lock};
 
 const RESCUE_STEP: u64 = 1 << 44;
@@ -24,7 +24,7 @@ fn library(name: &str, text: &str) -> (Name, Bytes) {
     (names::lasting(b'l', name.as_bytes()), text.to_owned().into())
 }
 
-fn stamped(stamp: u64, records: &[(Name, Bytes)]) -> Records {
+fn stamped(stamp: u64, records: &[(Name, Bytes)]) -> SharedRecords {
     let stamp = (names::STAMP, Bytes::copy_from_slice(&stamp.to_be_bytes()));
     records.iter().cloned().chain([stamp]).collect()
 }
@@ -34,7 +34,7 @@ fn rescue(group: &mut Memory) {
     group.change_leader();
 }
 
-fn rescued(survivors: [Records; 2]) -> Vec<Memory> {
+fn rescued(survivors: [SharedRecords; 2]) -> Vec<Memory> {
     let mut groups = equal_groups(2);
     for (group, records) in groups.iter_mut().zip(survivors) {
         group.moment.has_split_recovery = true;
@@ -45,18 +45,18 @@ fn rescued(survivors: [Records; 2]) -> Vec<Memory> {
     groups
 }
 
-fn run_errand(groups: &mut [Memory], group: GroupNumber) {
+fn run_recovery(groups: &mut [Memory], group: GroupNumber) {
     drive(groups, async move |link| {
         reconcile(&link, &Languages::default(), group, &[]).await;
     });
 }
 
 #[track_caller]
-fn assert_all_serve_with(groups: &mut [Memory], wanted: &Records) {
+fn assert_all_serve_with(groups: &mut [Memory], wanted: &SharedRecords) {
     for group in groups {
         assert_eq!(ask(group, Request::IsAligned), Reply::Done);
         let shared = group.records.clone().into_iter().filter(|(name, _)| is_shared(name));
-        assert!(Records::from_iter(shared) == *wanted);
+        assert!(SharedRecords::from_iter(shared) == *wanted);
     }
 }
 
@@ -70,13 +70,13 @@ fn all_groups_get_the_newest_records_in_several_pages() {
     let mut groups = rescued([old, newest.clone()]);
     let item = names::start_of(&[1, 7, b'I']);
     groups[0].records.insert(item.clone(), "item".into());
-    run_errand(&mut groups, 1);
+    run_recovery(&mut groups, 1);
     assert_eq!(
         ask(&mut groups[1], Request::IsAligned),
         Reply::Busy,
         "the lowest goes first"
     );
-    run_errand(&mut groups, 0);
+    run_recovery(&mut groups, 0);
     assert_all_serve_with(&mut groups, &newest);
     assert!(groups[0].records.contains_key(&item) && !groups[1].records.contains_key(&item));
 }
@@ -85,7 +85,7 @@ fn all_groups_get_the_newest_records_in_several_pages() {
 fn a_record_that_one_survivor_lacks_is_not_deleted_from_the_others() {
     let whole = stamped(9, &[library("a", "text")]);
     let mut groups = rescued([stamped(9, &[]), whole.clone()]);
-    run_errand(&mut groups, 0);
+    run_recovery(&mut groups, 0);
     assert_all_serve_with(&mut groups, &whole);
 }
 
@@ -101,8 +101,8 @@ fn a_record_that_a_whole_group_has_deleted_does_not_come_back_from_a_survivor_wi
     for group in &mut groups {
         ask(group, Request::TakeMappedSlots);
     }
-    run_errand(&mut groups, 0);
-    assert_all_serve_with(&mut groups, &Records::new());
+    run_recovery(&mut groups, 0);
+    assert_all_serve_with(&mut groups, &SharedRecords::new());
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_child_serves_at_once_only_if_its_parent_does() {
         let mut groups = equal_groups(2);
         groups[0].moment.split.as_mut().expect("it is split").slots = SlotRange::ALL;
         for group in &mut groups {
-            (group.records, group.moment.has_split_recovery) = (Records::new(), true);
+            (group.records, group.moment.has_split_recovery) = (SharedRecords::new(), true);
             group.change_leader();
         }
         ask(&mut groups[0], Request::Serves);
@@ -141,14 +141,17 @@ fn nothing_is_reconciled_while_a_child_serves_that_the_map_does_not_show() {
 fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
     let mut group = equal_groups(1).remove(0);
     group.moment.has_split_recovery = true;
-    let (held, home) = (lock(&mut group, SlotRange::ALL), 2);
+    let (held, primary) = (lock(&mut group, SlotRange::ALL), 2);
     let effects = Effects {
         revision,
         signals,
         is_of_bucket: true,
         ..Effects::default()
     };
-    assert_eq!(ask(&mut group, Request::Prepare { held, home, effects }), Reply::Done);
+    assert_eq!(
+        ask(&mut group, Request::Prepare { held, primary, effects }),
+        Reply::Done
+    );
     rescue(&mut group);
     let (txn, is_committed) = (held.txn, true);
     assert_eq!(ask(&mut group, Request::End { txn, is_committed }), Reply::Done);
@@ -174,13 +177,13 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
         panic!("it has slots");
     };
     let (child, is_copied) = (&mut groups[1], true);
-    (child.records, child.moment.has_split_recovery) = (Records::new(), true);
+    (child.records, child.moment.has_split_recovery) = (SharedRecords::new(), true);
     child.change_leader();
     offer.inheritance.attempt = 0;
     assert_eq!(ask(child, Request::Resume { offer, is_copied }), Reply::Done);
     child.change_leader();
     assert_eq!(ask(child, Request::IsAligned), Reply::Busy);
-    assert_eq!(child.database.take_errands(), [Errand::Reconcile]);
+    assert_eq!(child.database.take_recovery_actions(), [RecoveryAction::Reconcile]);
 }
 
 /// The child may have newer records than all that took part.
@@ -189,8 +192,8 @@ fn a_parent_is_reconciled_again_when_the_map_shows_a_split_that_it_has_lost() {
     let mut groups = equal_groups(1);
     groups[0].moment.has_split_recovery = true;
     rescue(&mut groups[0]);
-    run_errand(&mut groups, 0);
-    assert_all_serve_with(&mut groups, &Records::new());
+    run_recovery(&mut groups, 0);
+    assert_all_serve_with(&mut groups, &SharedRecords::new());
     groups[0].moment.split.as_mut().expect("it is split").slots.end = SLOTS / 2;
     assert_eq!(ask(&mut groups[0], Request::IsAligned), Reply::Busy);
 }

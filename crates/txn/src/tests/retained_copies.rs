@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::coordinator::routing::map::Map;
-use crate::coordinator::task::{Report, Routine};
+use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
 use crate::fuzzing::{group, reply_to};
@@ -18,7 +18,7 @@ use crate::model::slots::{SLOTS, SlotRange, slot_of};
 use crate::model::step::Ending;
 use crate::protocol::requests::Request;
 use crate::protocol::split::Piece;
-use crate::state::group::recovery_action::Errand;
+use crate::state::group::recovery_action::RecoveryAction;
 
 const LOWER: SlotRange = SlotRange { first: 0, end: 8_192 };
 const UPPER: SlotRange = SlotRange {
@@ -73,39 +73,43 @@ impl Pair {
     fn split(&mut self) {
         map_to(&mut self.0[0], SlotRange::ALL);
         let map = Rc::new(Map::new([(0, 0)], true));
-        assert!(self.run(Routine::split(map.clone(), self.0[0].moment, 0, 1, UPPER.first), &map));
+        assert!(self.run(
+            CoordinatorTask::split(map.clone(), self.0[0].moment, 0, 1, UPPER.first),
+            &map
+        ));
         map_to(&mut self.0[0], LOWER);
         map_to(&mut self.0[1], UPPER);
     }
 
     /// True if it has reported that the child serves.
-    fn run(&mut self, mut routine: Routine, map: &Rc<Map>) -> bool {
+    fn run(&mut self, mut task: CoordinatorTask, map: &Rc<Map>) -> bool {
         let mut is_split = false;
         for now_ms in (0..100_000).step_by(10) {
-            for report in routine.go_on(now_ms, 0, map) {
+            for report in task.advance(now_ms, 0, map) {
                 is_split |= matches!(report, Report::Split);
                 let Report::Call(call) = report else { continue };
                 let ending = self.0[call.group as usize].call(&call.job).ending;
                 if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
-                    routine.on_answer(number, Some(&replies));
+                    task.on_answer(number, Some(&replies));
                 }
             }
-            if routine.is_over() {
+            if task.is_over() {
                 return is_split;
             }
         }
-        panic!("the routine does not end");
+        panic!("the task does not end");
     }
 
-    fn run_errand(&mut self, group: usize, errand: Errand) {
+    fn run_recovery(&mut self, group: usize, action: RecoveryAction) {
         let map = Rc::new(Map::new([(0, 0), (UPPER.first, 1)], false));
         self.run(
-            Routine::errand(
+            CoordinatorTask::recovery(
                 map.clone(),
                 self.0[group].moment,
                 Languages::default(),
-                (group as u64, Vec::new()),
-                errand,
+                group as u64,
+                Vec::new(),
+                action,
             ),
             &map,
         );
@@ -140,17 +144,17 @@ fn revision_of(group: &Memory) -> u64 {
 }
 
 #[test]
-fn a_parent_keeps_its_copy_until_all_replicas_of_the_child_have_it() {
-    let (mut pair, release) = (Pair::after_split(), Errand::Release(UPPER.first, UPPER.end));
+fn a_parent_retains_its_copy_until_all_replicas_of_the_child_have_it() {
+    let (mut pair, release) = (Pair::after_split(), RecoveryAction::Release(UPPER.first, UPPER.end));
     let moved = pair.keys(1, UPPER);
     assert!((1..KEYS).contains(&moved.len()));
     pair.0[0].change_leader();
-    pair.run_errand(0, release.clone());
+    pair.run_recovery(0, release.clone());
     assert_eq!(pair.keys(0, UPPER), moved);
     assert_eq!(pair.0[0].database.tx.state().own_keys() as usize, KEYS - moved.len());
 
     pair.0[1].database.set_replicated(true);
-    pair.run_errand(0, release);
+    pair.run_recovery(0, release);
     assert_eq!(pair.keys(0, UPPER).len(), 0);
     assert_eq!(pair.0[0].database.tx.state().own_keys() as usize, KEYS - moved.len());
 }
@@ -171,7 +175,7 @@ fn a_child_that_is_rescued_with_a_part_of_its_keys_gets_all_again() {
     );
     rescue(&mut pair.0[1], survivor.records);
     pair.0[0].sweep();
-    pair.run_errand(1, Errand::Claim(UPPER.first));
+    pair.run_recovery(1, RecoveryAction::Claim(UPPER.first));
     assert_eq!(pair.keys(1, UPPER), moved);
     assert_eq!(pair.0[1].database.group_slots(), Some(UPPER));
 }
@@ -190,14 +194,14 @@ fn a_split_that_the_cluster_has_forgotten_is_repeated_with_greater_tokens() {
 fn slots_are_served_again_although_no_copy_is_left() {
     let mut pair = Pair::after_split();
     pair.0[1].database.set_replicated(true);
-    pair.run_errand(0, Errand::Release(UPPER.first, UPPER.end));
+    pair.run_recovery(0, RecoveryAction::Release(UPPER.first, UPPER.end));
     pair.0[1] = empty_group(SlotRange::default());
     pair.split();
     assert_eq!(pair.0[1].database.group_slots(), Some(UPPER));
 }
 
 #[test]
-fn the_keys_of_a_parent_expire_while_it_keeps_a_copy() {
+fn the_keys_of_a_parent_expire_while_it_retains_a_copy() {
     let mut pair = Pair::after_split();
     let moved = pair.keys(1, UPPER);
     pair.0[0].pass(3_600_000 * (KEYS as u64 + 1));
@@ -207,7 +211,7 @@ fn the_keys_of_a_parent_expire_while_it_keeps_a_copy() {
 
 /// A node of 0.3.0 could not read the record that lists the copy.
 #[test]
-fn no_copy_is_kept_until_all_members_have_the_feature() {
+fn no_copy_is_retained_until_all_members_have_the_feature() {
     let mut pair = Pair::before_split();
     pair.0
         .iter_mut()

@@ -9,7 +9,7 @@ use crate::model::limits::ITEM_BYTES;
 use crate::model::names::{self, Name};
 use crate::model::slots::slot_of;
 use crate::mutants::{Mutant, active};
-use crate::state::changed_keys::{ChangeCursor, Changed};
+use crate::state::changed_keys::{ChangeCursor, ChangedKeys};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -25,17 +25,17 @@ impl Tx {
     /// The next keys that earlier jobs have changed, and the cursor after them; `None` for any key. If there are none,
     /// the job may wait for some.
     pub fn changed_after(&self, cursor: ChangeCursor) -> (Option<Vec<Bytes>>, ChangeCursor) {
-        let (list, moment) = ((self.random() >> 1) | 1, self.moment());
+        let (list, context) = ((self.random() >> 1) | 1, self.context());
         let state = &mut *self.state();
         // A follower runs no writes.
-        state.changed.take_if(|_| moment.keeps_expired);
-        let changed = state.changed.get_or_insert_with(|| Changed {
+        state.changed.take_if(|_| context.keeps_expired);
+        let changed = state.changed.get_or_insert_with(|| ChangedKeys {
             first: ChangeCursor { list, number: 0 },
             keys: VecDeque::new(),
             bytes: 0,
             asked_at_ms: 0,
         });
-        changed.asked_at_ms = moment.time_ms;
+        changed.asked_at_ms = context.time_ms;
         let is_own = cursor.list == changed.first.list;
         if !is_own || !(changed.first.number..=changed.end().number).contains(&cursor.number) {
             return (active(Mutant::LostCursorUnnoticed).then(Vec::new), changed.end());
@@ -48,7 +48,7 @@ impl Tx {
         let rest = changed.keys.range((cursor.number - changed.first.number) as usize..);
         let keys = Vec::from_iter(rest.take_while(fits).cloned());
         if keys.is_empty() {
-            state.draft.waits.push(CHANGED_KEYS_SIGNAL);
+            state.write_set.waits.push(CHANGED_KEYS_SIGNAL);
         }
         let number = cursor.number + keys.len() as u64;
         (
@@ -65,7 +65,7 @@ impl State {
     /// Lists the keys among the writes of a job that is over. True if readers have something new.
     pub(crate) fn list_changes(&mut self, writes: &[(Name, Option<Bytes>)]) -> bool {
         self.changed
-            .take_if(|changed| self.moment.time_ms > changed.asked_at_ms + KEPT_MS);
+            .take_if(|changed| self.context.time_ms > changed.asked_at_ms + KEPT_MS);
         let Some(changed) = &mut self.changed else { return false };
         let before = changed.end();
         if self

@@ -7,11 +7,11 @@ impl Tx {
     /// True if events are kept for [`Tx::take_events`].
     #[inline]
     pub fn has_events(&self) -> bool {
-        self.state().moment.events != 0
+        self.state().context.events != 0
     }
 
     /// What has happened since the last call, in order.
     pub fn take_events(&self) -> Vec<KeyEvent> {
-        std::mem::take(&mut self.state().draft.events)
+        std::mem::take(&mut self.state().write_set.events)
     }
 }

@@ -31,7 +31,7 @@ impl Heads {
         let start = start_of(tx, from, slot)?;
         let first = names::slot_in(&start);
         // A leader of release 0.3.0 could not go on from a slot.
-        let may_end = tx.moment().has_split_recovery;
+        let may_end = tx.context().has_split_recovery;
         let end_slot = (tx.state().scope.readable_end(first)).filter(|end| may_end && (first + 1..SLOTS).contains(end));
         let end = end_slot.map_or(tx.heads_from(0).1, |slot| names::at_slot(&start, slot));
         Ok((Self::between(start, end, count), end_slot))

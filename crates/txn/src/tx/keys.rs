@@ -32,7 +32,7 @@ impl Tx {
     /// `head` for a record that a scan has found.
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
         let head = Head::decode(record).ok_or(Error::Damaged)?;
-        let time_ms = self.state().moment.time_ms;
+        let time_ms = self.state().context.time_ms;
         if head.is_expired(time_ms) && !self.keeps_expired() {
             self.state().expire(Bytes::copy_from_slice(key), Traces::of(&head));
             return Ok(None);
@@ -43,21 +43,21 @@ impl Tx {
     /// True if what has expired must stay for now.
     pub fn keeps_expired(&self) -> bool {
         let state = self.state();
-        state.moment.keeps_expired || state.moment.time_ms < state.root.expiry_held_until_ms
+        state.context.keeps_expired || state.context.time_ms < state.root.expiry_held_until_ms
     }
 
     /// Nothing expires for so long; 0 ends that. While a bucket copies another server with some lag, only that server
     /// knows whether a ttl was extended in time.
     pub fn hold_expiry(&self, for_ms: u64) -> Result<()> {
         self.need_bucket()?;
-        let until_ms = self.moment().time_ms.saturating_add(for_ms);
+        let until_ms = self.context().time_ms.saturating_add(for_ms);
         self.state().root.expiry_held_until_ms = if for_ms > 0 { until_ms } else { 0 };
         Ok(())
     }
 
     /// A head for a new key, with the bucket's default ttl.
     pub fn new_head(&self, kind: Kind, body: Bytes) -> Head {
-        let expiry = self.moment().default_ttl_ms.map(|ttl_ms| self.expiry_in(ttl_ms));
+        let expiry = self.context().default_ttl_ms.map(|ttl_ms| self.expiry_in(ttl_ms));
         Head {
             kind,
             revision: 0,
@@ -151,7 +151,7 @@ impl Tx {
 
     /// How many keys there are, with expired ones that are not deleted yet.
     pub fn key_count(&self) -> Result<u64> {
-        self.need_survey()?;
+        self.need_all_groups()?;
         Ok(self.state().own_keys())
     }
 
@@ -162,10 +162,10 @@ impl Tx {
 
     /// The end of a ttl that begins now.
     pub fn expiry_in(&self, ttl_ms: u64) -> Expiry {
-        let moment = self.moment();
+        let context = self.context();
         Expiry {
-            at_ms: moment.time_ms.saturating_add(ttl_ms),
-            wall_ms: moment.wall_ms.saturating_add(ttl_ms),
+            at_ms: context.time_ms.saturating_add(ttl_ms),
+            wall_ms: context.wall_ms.saturating_add(ttl_ms),
         }
     }
 
@@ -215,10 +215,10 @@ impl Tx {
         let name = {
             let state = self.state();
             let name = state.root.head_name(key);
-            if let Some(record) = state.draft.writes.get(&name) {
+            if let Some(record) = state.write_set.writes.get(&name) {
                 return record.cloned();
             }
-            if let Some((_, record)) = state.draft.heads.iter().find(|(known, _)| known[..] == name[..]) {
+            if let Some((_, record)) = state.write_set.heads.iter().find(|(known, _)| known[..] == name[..]) {
                 return record.clone();
             }
             Bytes::copy_from_slice(&name)
@@ -227,10 +227,10 @@ impl Tx {
         if record.is_some() {
             self.note_use(key);
         }
-        let draft = &mut self.state().draft;
-        draft.work += cost(record.as_ref());
-        draft.heads.swap(0, 1);
-        draft.heads[0] = (name, record.clone());
+        let write_set = &mut self.state().write_set;
+        write_set.work += cost(record.as_ref());
+        write_set.heads.swap(0, 1);
+        write_set.heads[0] = (name, record.clone());
         record
     }
 }

@@ -24,7 +24,7 @@ use std::task::Poll;
 
 use bytes::Bytes;
 
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
 use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
 use crate::model::names::{Name, mixed};
@@ -74,8 +74,8 @@ impl Tx {
     }
 
     #[inline]
-    pub fn moment(&self) -> Moment {
-        self.state().moment
+    pub fn context(&self) -> JobContext {
+        self.state().context
     }
 
     /// What a language remembers for the leader's term. No error or abort takes a change of it back.
@@ -92,12 +92,12 @@ impl Tx {
     /// The next number from the job's seed.
     pub fn random(&self) -> u64 {
         let mut state = self.state();
-        state.draft.draws += 1;
-        mixed(mixed(state.moment.seed).wrapping_add(state.draft.draws))
+        state.write_set.draws += 1;
+        mixed(mixed(state.context.seed).wrapping_add(state.write_set.draws))
     }
 
     pub async fn get(&self, name: &Name) -> Option<Bytes> {
-        let written = self.state().draft.writes.get(name).map(Option::<&Bytes>::cloned);
+        let written = self.state().write_set.writes.get(name).map(Option::<&Bytes>::cloned);
         let record = match written {
             Some(record) => record,
             None => self.load(name.clone()).await,
@@ -108,7 +108,7 @@ impl Tx {
 
     /// The record as it was before the job.
     async fn load(&self, name: Name) -> Option<Bytes> {
-        if let Some(record) = self.state().draft.last_page.get(&name) {
+        if let Some(record) = self.state().write_set.last_page.get(&name) {
             return record;
         }
         if self.is_split() && !self.state().check_read(&name) {
@@ -129,7 +129,7 @@ impl Tx {
     /// A page as it was before the job.
     async fn load_page(&self, mut range: Range) -> Page {
         let cut_at = self.state().cut_to_reach(&mut range);
-        let wanted = if self.state().draft.obstacle.is_some() {
+        let wanted = if self.state().write_set.obstacle.is_some() {
             Err(Error::OutOfReach)
         } else {
             Ok(Step::Scan(range))
@@ -148,12 +148,12 @@ impl Tx {
     }
 
     async fn load_page_ahead(&self, range: &Range) -> Page {
-        let wanted = self.state().draft.last_page.to_read(range);
+        let wanted = self.state().write_set.last_page.to_read(range);
         if let Some(wanted) = wanted {
             let page = self.load_page(wanted.clone()).await;
-            self.state().draft.last_page = LastPage::new(&wanted, page);
+            self.state().write_set.last_page = LastPage::new(&wanted, page);
         }
-        self.state().draft.last_page.page(range)
+        self.state().write_set.last_page.page(range)
     }
 
     /// The first records of a range.
@@ -167,7 +167,10 @@ impl Tx {
             self.load_page(range.clone()).await
         };
         let mut work = 1 + page.records.len();
-        let page = page.overlaid(&range, self.state().draft.writes.within(&range).inspect(|_| work += 1));
+        let page = page.overlaid(
+            &range,
+            self.state().write_set.writes.within(&range).inspect(|_| work += 1),
+        );
         self.work(work).await;
         page
     }
@@ -183,9 +186,10 @@ impl Tx {
     /// Counts about so many microseconds of work, and pauses if that is due.
     pub async fn work(&self, units: usize) {
         let is_due = {
-            let State { draft, moment, .. } = &mut *self.state();
-            draft.work += units;
-            draft.work - draft.work_at_pause >= PAUSE_WORK || draft.written_bytes() > moment.limits.writes_bytes
+            let State { write_set, context, .. } = &mut *self.state();
+            write_set.work += units;
+            write_set.work - write_set.work_at_pause >= PAUSE_WORK
+                || write_set.written_bytes() > context.limits.writes_bytes
         };
         if is_due {
             self.pause().await;
@@ -195,9 +199,9 @@ impl Tx {
     /// Lets the node do other things.
     pub async fn pause(&self) {
         {
-            let draft = &mut self.state().draft;
-            draft.work = draft.work.max(draft.work_at_pause + PAUSE_WORK);
-            draft.work_at_pause = draft.work;
+            let write_set = &mut self.state().write_set;
+            write_set.work = write_set.work.max(write_set.work_at_pause + PAUSE_WORK);
+            write_set.work_at_pause = write_set.work;
         }
         self.ask(self.check_writes().map(|()| Step::Pause)).await;
     }
@@ -205,10 +209,10 @@ impl Tx {
     #[inline]
     fn check_writes(&self) -> Result<()> {
         let state = self.state();
-        let bytes_max = state.moment.limits.writes_bytes;
-        if state.draft.obstacle.is_some() {
+        let bytes_max = state.context.limits.writes_bytes;
+        if state.write_set.obstacle.is_some() {
             Err(Error::OutOfReach)
-        } else if state.draft.written_bytes() > bytes_max {
+        } else if state.write_set.written_bytes() > bytes_max {
             Err(Error::WritesTooLarge { bytes_max })
         } else {
             Ok(())
@@ -229,7 +233,7 @@ impl Tx {
 
     /// Counts an element that the operation keeps in memory until it ends.
     pub fn hold(&self, bytes: usize) -> Result<()> {
-        let held = &mut self.state().draft.held_bytes;
+        let held = &mut self.state().write_set.held_bytes;
         *held = held.saturating_add(bytes).saturating_add(ITEM_BYTES);
         if *held > HELD_BYTES_MAX {
             return Err(Error::HoldsTooMuch);
@@ -240,7 +244,7 @@ impl Tx {
     /// Refuses a string or an element that is too long for the bucket.
     #[inline]
     pub fn check_value(&self, bytes: usize) -> Result<()> {
-        let bytes_max = self.state().moment.value_bytes_max;
+        let bytes_max = self.state().context.value_bytes_max;
         if bytes > bytes_max as usize {
             return Err(Error::ValueTooLong { bytes, bytes_max });
         }

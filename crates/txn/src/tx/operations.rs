@@ -12,7 +12,7 @@ impl Tx {
     /// False if the job must not call for a write: its answer is not stored, so it may run twice.
     #[inline]
     pub fn may_write(&self) -> bool {
-        self.state().draft.may_write
+        self.state().write_set.may_write
     }
 
     /// Runs one operation, also from within another one. What it writes gets a new revision. If it fails, it has
@@ -23,14 +23,14 @@ impl Tx {
     ) -> std::result::Result<T, E> {
         let (savepoint, held_bytes) = {
             let mut state = self.state();
-            state.draft.depth += 1;
-            state.draft.revision = None;
-            (state.savepoint(), state.draft.held_bytes)
+            state.write_set.depth += 1;
+            state.write_set.revision = None;
+            (state.savepoint(), state.write_set.held_bytes)
         };
         let result = run.await;
         let mut state = self.state();
-        state.draft.depth -= 1;
-        state.draft.held_bytes = held_bytes;
+        state.write_set.depth -= 1;
+        state.write_set.held_bytes = held_bytes;
         state.close(savepoint, result.is_ok());
         result
     }
@@ -49,7 +49,7 @@ impl Tx {
     /// True in an operation that another one runs.
     #[inline]
     pub fn is_nested(&self) -> bool {
-        self.state().draft.depth > 1
+        self.state().write_set.depth > 1
     }
 
     /// An error or an abort will keep all that the job has done up to here. Call it between operations.
@@ -60,14 +60,15 @@ impl Tx {
     /// True if the job has done so much that it should end, if it can, and let others have their turn.
     #[inline]
     pub fn should_yield(&self) -> bool {
-        let State { draft, scope, .. } = &*self.state();
-        let is_long = draft.replies.len() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK;
-        is_long || scope.granted().is_some()
+        let State { write_set, scope, .. } = &*self.state();
+        let is_long =
+            write_set.replies.len() + write_set.written_bytes() >= PIPELINE_BYTES || write_set.work >= PIPELINE_WORK;
+        is_long || scope.held_locks().is_some()
     }
 
     /// What so many bytes of writes count towards the job's limits.
     pub fn weight_of(&self, bytes: usize) -> usize {
-        bytes << u8::from(self.state().draft.fed.is_on)
+        bytes << u8::from(self.state().write_set.feed_buffer.is_on)
     }
 
     /// Lets `encode` append to the job's replies. It is told how many bytes they may have, so that it can stop early,
@@ -75,13 +76,13 @@ impl Tx {
     pub fn reply(&self, encode: impl FnOnce(&mut Vec<u8>, usize) -> bool) -> Result<()> {
         self.check_writes()?;
         let mut state = self.state();
-        let (limits, draft) = (state.moment.limits, &mut state.draft);
-        let of_leader = limits.replies_bytes.min(limits.done_bytes - draft.written_bytes());
-        let of_caller = draft.replies_bytes_max;
-        let is_complete = encode(&mut draft.replies, of_leader.min(of_caller));
-        if draft.replies.len() > of_caller && of_caller < of_leader {
+        let (limits, write_set) = (state.context.limits, &mut state.write_set);
+        let of_leader = limits.replies_bytes.min(limits.done_bytes - write_set.written_bytes());
+        let of_caller = write_set.replies_bytes_max;
+        let is_complete = encode(&mut write_set.replies, of_leader.min(of_caller));
+        if write_set.replies.len() > of_caller && of_caller < of_leader {
             Err(Error::OverReplyLimit)
-        } else if !is_complete || draft.replies.len() > of_leader {
+        } else if !is_complete || write_set.replies.len() > of_leader {
             Err(limits.replies_too_large())
         } else {
             Ok(())
@@ -90,24 +91,24 @@ impl Tx {
 
     /// Wakes the jobs that wait for elements at this key.
     pub fn signal(&self, kind: Kind, key: &[u8]) {
-        self.state().draft.signal(kind.signal(key));
+        self.state().write_set.signal(kind.signal(key));
     }
 
     /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does
     /// no harm twice. Its replies count only if it may wait no longer.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
-        self.state().draft.waits.push(kind.signal(key));
+        self.state().write_set.waits.push(kind.signal(key));
     }
 
     /// Sends a message to a channel's subscribers, once the job's writes are committed.
     pub fn publish(&self, channel: Bytes, message: Bytes) {
-        let draft = &mut self.state().draft;
-        draft.told_bytes += 2 * ITEM_BYTES + channel.len() + message.len();
-        draft.published.push((channel, message));
+        let write_set = &mut self.state().write_set;
+        write_set.told_bytes += 2 * ITEM_BYTES + channel.len() + message.len();
+        write_set.published.push((channel, message));
     }
 
     /// How much [work](Tx::work) the job has done.
     pub fn work_done(&self) -> usize {
-        self.state().draft.work
+        self.state().write_set.work
     }
 }

@@ -3,11 +3,11 @@
 use crate::model::error::{Error, Result};
 use crate::model::head::Head;
 use crate::model::job::Job;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::redirect::{Need, Obstacle};
 use crate::model::slots::{SLOTS, SlotRange, slot_of};
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::Mode;
+use crate::protocol::locks::LockMode;
 use crate::state::group::Group;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
@@ -30,13 +30,13 @@ impl Tx {
         // Jobs without keys should not queue for one slot.
         let first = key.map_or_else(|| own.first + self.random() as u16 % own.len().max(1), slot_of);
         let need = Need::Range(SlotRange { first, end: first + 1 });
-        self.state().draft.obstacle.get_or_insert(Obstacle::Needs(need));
+        self.state().write_set.obstacle.get_or_insert(Obstacle::Needs(need));
         Err(Error::OutOfReach)
     }
 
     /// True if a key has expired, but [the job](Self::is_passing) can't delete it. A listing leaves it out.
     pub fn hides(&self, head: &Head) -> bool {
-        let time_ms = self.moment().time_ms;
+        let time_ms = self.context().time_ms;
         self.is_passing() && head.is_expired(time_ms) && time_ms >= self.state().root.expiry_held_until_ms
     }
 
@@ -48,7 +48,7 @@ impl Tx {
 
     /// True if the job runs at a coordinator, and not at a group's leader.
     pub fn is_coordinated(&self) -> bool {
-        self.state().scope.granted().is_some()
+        self.state().scope.held_locks().is_some()
     }
 
     pub(crate) fn need_bucket(&self) -> Result<()> {
@@ -56,8 +56,12 @@ impl Tx {
     }
 
     /// For an operation that looks at all keys. In a split bucket an error ends the job, and it runs again.
-    pub fn need_survey(&self) -> Result<()> {
-        let need = if self.is_nested() { Need::Bucket } else { Need::Survey };
+    pub fn need_all_groups(&self) -> Result<()> {
+        let need = if self.is_nested() {
+            Need::Bucket
+        } else {
+            Need::AllGroups
+        };
         self.state().check_bucket(need)
     }
 
@@ -73,23 +77,23 @@ impl Tx {
                 return Ok(false);
             }
             // A coordinator of release 0.3.0 would list a single slot.
-            Scope::Group(_) if !state.moment.has_split_recovery => return Ok(false),
+            Scope::Group(_) if !state.context.has_split_recovery => return Ok(false),
             Scope::Group(_) if is_nested => Need::Slot(done.end),
-            Scope::Group(_) => Need::Survey,
-            Scope::Transaction(granted) if granted.grant_of(done.end).is_some() => return Ok(true),
+            Scope::Group(_) => Need::AllGroups,
+            Scope::Transaction(locks) if locks.grant_of(done.end).is_some() => return Ok(true),
             Scope::Transaction(_) => {
                 let factor = WIDENING_MIN.max(2 * u64::from(wanted) / (u64::from(seen) + 1));
                 let end = (u64::from(done.first) + factor * u64::from(done.len())).min(SLOTS.into()) as u16;
                 Need::Range(SlotRange { end, ..done })
             }
         };
-        let may_go_on = state.note_obstacle(Some(Obstacle::Needs(need)));
-        may_go_on.then_some(true).ok_or(Error::OutOfReach)
+        let may_continue = state.note_obstacle(Some(Obstacle::Needs(need)));
+        may_continue.then_some(true).ok_or(Error::OutOfReach)
     }
 
     /// True if the job looks at all groups without holding up any. It can't delete the expired keys that it meets.
     pub fn is_passing(&self) -> bool {
-        (self.state().scope.granted()).is_some_and(|granted| granted.mode == Mode::Passing)
+        (self.state().scope.held_locks()).is_some_and(|locks| locks.mode == LockMode::Passing)
     }
 
     /// Makes sure that all later changes of any key have revisions above [`Tx::last_revision`].
@@ -101,18 +105,18 @@ impl Tx {
     pub fn may_clean(&self, name: &[u8]) -> bool {
         let state = self.state();
         let Some(group) = state.scope.group() else { return true };
-        let (slot, mode) = match names::home_of(name) {
-            Home::Slot(slot) => (slot, Mode::Exclusive),
+        let (slot, mode) = match names::owner_of(name) {
+            Owner::Slot(slot) => (slot, LockMode::Exclusive),
             // A transaction that writes it has locked the last slot, and so has a split that copies it.
-            Home::Everywhere => (group.slots().end - 1, Mode::Shared),
-            Home::Group => return true,
+            Owner::Everywhere => (group.slots().end - 1, LockMode::Shared),
+            Owner::Group => return true,
         };
         group.slots().contains(slot) && (!group.locks.bars(slot, mode) || active(Mutant::SweepPassesLock))
     }
 
     /// True if the job can read and write records in this slot without ending.
     pub fn can_reach(&self, slot: u16) -> bool {
-        self.state().scope.obstacle_at(slot, Mode::Exclusive).is_none()
+        self.state().scope.obstacle_at(slot, LockMode::Exclusive).is_none()
     }
 
     /// The group's slots, or the first range that the transaction has locked.
@@ -120,20 +124,20 @@ impl Tx {
         match &self.state().scope {
             Scope::Whole => SlotRange::ALL,
             Scope::Group(group) => group.slots(),
-            Scope::Transaction(granted) => granted.grants[0].1.slots.ranges()[0],
+            Scope::Transaction(locks) => locks.grants[0].1.slots.ranges()[0],
         }
     }
 
     /// The time of the group that has this slot. A transaction runs in the latest of its groups' times.
     pub fn time_ms_at(&self, slot: u16) -> u64 {
         let state = self.state();
-        let grant = state.scope.granted().and_then(|granted| granted.grant_of(slot));
-        grant.map_or(state.moment.time_ms, |grant| grant.time_ms)
+        let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot));
+        grant.map_or(state.context.time_ms, |grant| grant.time_ms)
     }
 
     /// For the sweep: see [`Done::jobs`](crate::model::step::Done::jobs).
     pub fn run_apart(&self, job: Job) {
-        self.state().draft.jobs.push(job);
+        self.state().write_set.jobs.push(job);
     }
 
     /// The group's sweep does not keep up with its writers.
@@ -148,14 +152,14 @@ impl Tx {
         match &self.state().scope {
             Scope::Whole => false,
             Scope::Group(group) => group.is_behind,
-            Scope::Transaction(granted) => granted.grants.iter().any(|(_, grant)| grant.is_behind),
+            Scope::Transaction(locks) => locks.grants.iter().any(|(_, grant)| grant.is_behind),
         }
     }
 
     /// What to add to a ttl that goes to another slot, so that it can't end early: groups tell their times at different
     /// moments.
     pub fn time_slack_ms(&self) -> u64 {
-        self.state().scope.granted().map_or(0, |granted| granted.slack_ms)
+        self.state().scope.held_locks().map_or(0, |locks| locks.slack_ms)
     }
 
     /// The lowest name in [`names::TIMED_KEYS`] that a transaction or a split has brought since the last call.
@@ -166,6 +170,6 @@ impl Tx {
     /// True for a record of a slot that is another group's. A group may keep those for long, so a sweep must pass them.
     pub fn has_left(&self, name: &[u8]) -> bool {
         let own = self.state().scope.group().map(Group::slots);
-        own.is_some_and(|own| matches!(names::home_of(name), Home::Slot(slot) if !own.contains(slot)))
+        own.is_some_and(|own| matches!(names::owner_of(name), Owner::Slot(slot) if !own.contains(slot)))
     }
 }

@@ -10,7 +10,7 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::size_limit::Eviction;
 use crate::model::slots::slot_of;
-use crate::state::background::counts::Count;
+use crate::state::background::counts::SizeCount;
 use crate::state::background::key_uses::Use;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
@@ -25,8 +25,8 @@ impl Tx {
     /// still being counted. A transaction over several groups sees the sum as of its locks, if it has them all.
     pub fn size_bytes(&self) -> Option<u64> {
         let state = self.state();
-        if let Some(granted) = state.scope.granted() {
-            return granted.size_bytes();
+        if let Some(locks) = state.scope.held_locks() {
+            return locks.size_bytes();
         }
         let bytes = state.root.bytes.filter(|_| state.has_size())?;
         let all = bytes.saturating_add_signed(state.growth(|_| true));
@@ -44,7 +44,7 @@ impl Tx {
         let share = match &state.scope {
             Scope::Whole => None,
             Scope::Group(group) => group.slots().contains(slot_of(key)).then(|| state.bytes_max()),
-            Scope::Transaction(granted) => granted.share_at(slot_of(key)),
+            Scope::Transaction(locks) => locks.share_at(slot_of(key)),
         };
         let bytes = state.root.head_name(key).len() + record_bytes;
         match share {
@@ -61,23 +61,23 @@ impl Tx {
     /// Deletes a record of this length that the job may not have read.
     pub fn delete_unread(&self, name: Name, length: usize) {
         let mut state = self.state();
-        if state.draft.writes.get(&name).is_none() {
+        if state.write_set.writes.get(&name).is_none() {
             state.note_length(&name, length);
         }
-        state.draft.write(name, None);
+        state.write_set.write(name, None);
     }
 
     /// True if operations that add data are refused: the bucket is above its size, and may evict nothing.
     #[inline]
     pub fn is_out_of_room(&self) -> bool {
-        let was_so = self.state().draft.is_out_of_room;
+        let was_so = self.state().write_set.is_out_of_room;
         was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
     }
 
     /// A job has looked up a key that exists.
     pub(crate) fn note_use(&self, key: &[u8]) {
         let state = &mut *self.state();
-        if !state.has_size() || state.moment.size.eviction == Eviction::Never {
+        if !state.has_size() || state.context.size.eviction == Eviction::Never {
             return;
         }
         let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
@@ -112,7 +112,7 @@ pub(crate) async fn count(tx: &Tx) -> bool {
         .filter(|(name, _)| names::has_weight(name, generation))
         .map(|(name, record)| name.len() + record.len())
         .sum();
-    tx.state().count = Some(Count {
+    tx.state().count = Some(SizeCount {
         from: page.next.map_or(end.clone(), |next| next.min(end)),
         bytes: before + bytes as u64,
     });

@@ -10,7 +10,7 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::root::Root;
 use crate::model::statistics::Statistics;
-use crate::state::background::counts::Expiring;
+use crate::state::background::counts::ExpiringKeys;
 use crate::tx::Tx;
 
 /// Pages that a count or a sample reads at most. The bucket's other jobs wait meanwhile.
@@ -26,7 +26,7 @@ impl Tx {
         } else {
             self.key_count()?
         };
-        let of_groups = self.state().scope.granted().map(|granted| granted.statistics(keys));
+        let of_groups = self.state().scope.held_locks().map(|locks| locks.statistics(keys));
         match of_groups {
             Some(statistics) => Ok(statistics),
             None => Ok(self.own_statistics().await),
@@ -35,9 +35,9 @@ impl Tx {
 
     /// The same for this group alone.
     pub(crate) async fn own_statistics(&self) -> Statistics {
-        let now_ms = self.moment().time_ms;
+        let now_ms = self.context().time_ms;
         let root = self.state().root;
-        let is_good = |known: &Expiring| {
+        let is_good = |known: &ExpiringKeys| {
             let is_recent =
                 known.is_costly && known.root.flushes == root.flushes && now_ms < known.counted_at_ms + KEPT_MS;
             known.root == root || is_recent
@@ -57,9 +57,9 @@ impl Tx {
     }
 }
 
-async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
+async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
     let generation = root.generation();
-    let was_unchecked = std::mem::replace(&mut tx.state().draft.is_unchecked, true);
+    let was_unchecked = std::mem::replace(&mut tx.state().write_set.is_unchecked, true);
     let index = [now_ms, u64::MAX].map(|at_ms| names::expiry(generation, at_ms, &[]));
     let of_index = read(tx, index.into(), |name, _| Some(names::split_expiry(name)?.0)).await;
     let mut keys = of_index.times.len() as u64;
@@ -73,9 +73,9 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
             (keys, times) = (estimate as u64, sample.times);
         }
     }
-    tx.state().draft.is_unchecked = was_unchecked;
+    tx.state().write_set.is_unchecked = was_unchecked;
     let sum: u128 = times.iter().copied().map(u128::from).sum();
-    Expiring {
+    ExpiringKeys {
         root,
         counted_at_ms: now_ms,
         is_costly: of_index.pages > 1,

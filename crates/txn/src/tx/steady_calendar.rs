@@ -21,12 +21,12 @@ impl Tx {
     /// In the group of this key; `None` in a whole bucket, or until [`Tx::start_steady_calendar`].
     pub fn steady_date(&self, key: &[u8]) -> Option<SteadyDate> {
         let state = self.state();
-        let (time_ms, shift_ms) = match state.scope.granted() {
-            Some(granted) => {
-                let grant = granted.grant_of(slot_of(key))?;
+        let (time_ms, shift_ms) = match state.scope.held_locks() {
+            Some(locks) => {
+                let grant = locks.grant_of(slot_of(key))?;
                 (grant.time_ms, grant.appendix.calendar_shift_ms?)
             }
-            None => (state.moment.time_ms, state.root.calendar_shift_ms?),
+            None => (state.context.time_ms, state.root.calendar_shift_ms?),
         };
         Some(SteadyDate {
             now_ms: time_ms.wrapping_add(shift_ms),

@@ -12,7 +12,7 @@ impl Tx {
     pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
         let head = self.head(key).await?;
         let state = self.state();
-        let grant = state.scope.granted().and_then(|granted| granted.grant_of(slot_of(key)));
+        let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot_of(key)));
         let changed = match head {
             Some(head) => head.renewal.unwrap_or(head.revision),
             None if active(Mutant::WatchMissesDeletion) => 0,
@@ -30,8 +30,8 @@ impl Tx {
     pub fn revision_for(&self, key: &[u8]) -> u64 {
         let state = self.state();
         // A transaction that writes takes all its groups up to its own revision.
-        let granted = state.scope.granted().filter(|granted| !granted.is_exclusive());
-        let grant = granted.and_then(|granted| granted.grant_of(slot_of(key)));
+        let locks = state.scope.held_locks().filter(|locks| !locks.is_exclusive());
+        let grant = locks.and_then(|locks| locks.grant_of(slot_of(key)));
         grant.map_or(state.root.revision, |grant| grant.revision)
     }
 }

@@ -9,12 +9,12 @@ use bytes::Bytes;
 
 use crate::coordinator::task::Link;
 use crate::model::feed::calls::Refusal;
-use crate::model::names::{self, Home, Name};
+use crate::model::names::{self, Name, Owner};
 use crate::model::page::{Direction, Page, Range};
 use crate::model::slots::SLOTS;
-use crate::protocol::locks::{LAPSE_MS, Mode};
+use crate::protocol::locks::{LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reply, Request};
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// So many groups are asked for a page at once.
 const GROUPS_MAX: usize = 32;
@@ -41,8 +41,8 @@ pub(crate) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(crate) fn new(link: Link, granted: &mut Granted) -> Self {
-        let heads = granted.take_heads();
+    pub(crate) fn new(link: Link, locks: &mut HeldLocks) -> Self {
+        let heads = locks.take_heads();
         Self {
             link,
             heads_bytes: heads.values().flatten().map(Bytes::len).sum(),
@@ -57,21 +57,21 @@ impl Fetcher {
         self.heads_bytes + self.ahead.iter().map(|(_, page)| bytes_in(page)).sum::<usize>()
     }
 
-    pub(crate) async fn get(&self, granted: &Granted, name: Name) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn get(&self, locks: &HeldLocks, name: Name) -> Result<Option<Bytes>, Failure> {
         if let Some(record) = self.heads.get(&name) {
             return Ok(record.clone());
         }
-        let place = granted.source_of(&name);
-        let (group, held) = granted.held(place);
-        let number = (self.link).send(group, &Request::Get(held, name.clone()), 0, LAPSE_MS / 2);
+        let index = locks.source_of(&name);
+        let (group, held) = locks.held(index);
+        let number = (self.link).send(group, &Request::Get(held, name.clone()), 0, LOCK_EXPIRY_MS / 2);
         match self.link.answer(number).await {
-            Some(Reply::Record(record)) => Ok(record.map(|record| granted.translated(place, &name, record))),
+            Some(Reply::Record(record)) => Ok(record.map(|record| locks.translated(index, &name, record))),
             other => Err(Failure::of(other)),
         }
     }
 
-    pub(crate) async fn scan(&mut self, granted: &Granted, range: Range) -> Result<Page, Failure> {
-        let (place, group_end) = (granted.source_of(&range.start), self.group_end.take());
+    pub(crate) async fn scan(&mut self, locks: &HeldLocks, range: Range) -> Result<Page, Failure> {
+        let (index, group_end) = (locks.source_of(&range.start), self.group_end.take());
         let is_wanted = |(asked, page): &(Range, Page)| {
             (&asked.start, &asked.end, asked.direction) == (&range.start, &range.end, range.direction)
                 && page.fits(&range)
@@ -79,30 +79,34 @@ impl Fetcher {
         let mut page = match self.ahead.pop_front().filter(is_wanted) {
             Some((_, page)) => page,
             None => {
-                let goes_on = group_end.is_some_and(|end| end == range.start);
-                self.groups = if goes_on { (4 * self.groups).min(GROUPS_MAX) } else { 1 };
-                self.fetch_pages(granted, place, &range).await?
+                let continues = group_end.is_some_and(|end| end == range.start);
+                self.groups = if continues {
+                    (4 * self.groups).min(GROUPS_MAX)
+                } else {
+                    1
+                };
+                self.fetch_pages(locks, index, &range).await?
             }
         };
         let is_short = page.next.is_none() && bytes_in(&page) <= SHORT_PAGE_BYTES;
-        self.group_end = range_of_group(granted, place, &range)
+        self.group_end = range_of_group(locks, index, &range)
             .map(|whole| whole.end)
             .filter(|end| is_short && *end == range.end);
         for (name, record) in &mut page.records {
-            *record = granted.translated(place, name, std::mem::take(record));
+            *record = locks.translated(index, name, std::mem::take(record));
         }
         Ok(page)
     }
 
     /// Answers the page of this range, and keeps those of the next groups.
-    async fn fetch_pages(&mut self, granted: &Granted, place: usize, range: &Range) -> Result<Page, Failure> {
-        let next = (place + 1..place + self.groups).map_while(|place| range_of_group(granted, place, range));
+    async fn fetch_pages(&mut self, locks: &HeldLocks, index: usize, range: &Range) -> Result<Page, Failure> {
+        let next = (index + 1..index + self.groups).map_while(|index| range_of_group(locks, index, range));
         let ranges = Vec::from_iter([range.clone()].into_iter().chain(next));
-        let send = |(place, range): (usize, &Range)| {
-            let (group, held) = granted.held(place);
-            (self.link).send(group, &Request::Scan(held, range.clone()), 0, LAPSE_MS / 2)
+        let send = |(index, range): (usize, &Range)| {
+            let (group, held) = locks.held(index);
+            (self.link).send(group, &Request::Scan(held, range.clone()), 0, LOCK_EXPIRY_MS / 2)
         };
-        let replies = self.link.answers((place..).zip(&ranges).map(send).collect()).await;
+        let replies = self.link.answers((index..).zip(&ranges).map(send).collect()).await;
         let mut pages = ranges.into_iter().zip(replies).map(|(range, reply)| match reply {
             Some(Reply::Page(page, _)) if page.fits(&range) => Ok((range, page)),
             other => Err(Failure::of(other)),
@@ -123,10 +127,10 @@ impl Failure {
 }
 
 /// All names of one group in the space of `like`. `None` for the last group, where the job's range has its own end.
-fn range_of_group(granted: &Granted, place: usize, like: &Range) -> Option<Range> {
-    let slots = granted.grants.get(place)?.1.slots.bounds();
-    let is_walk = (granted.is_bucket || granted.mode == Mode::Passing) && like.direction == Direction::Forwards;
-    (is_walk && slots.end < SLOTS && matches!(names::home_of(&like.start), Home::Slot(_))).then(|| {
+fn range_of_group(locks: &HeldLocks, index: usize, like: &Range) -> Option<Range> {
+    let slots = locks.grants.get(index)?.1.slots.bounds();
+    let is_walk = (locks.is_bucket || locks.mode == LockMode::Passing) && like.direction == Direction::Forwards;
+    (is_walk && slots.end < SLOTS && matches!(names::owner_of(&like.start), Owner::Slot(_))).then(|| {
         let [start, end] = [slots.first, slots.end].map(|slot| names::at_slot(&like.start, slot));
         Range::forwards(start, end, like.records_max)
     })

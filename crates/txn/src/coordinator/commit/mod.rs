@@ -19,13 +19,15 @@ use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{Link, Report, TIMEOUT_MS};
 use crate::model::limits::PIPELINE_BYTES;
 use crate::model::root::Feed;
-use crate::model::slots::{SLOTS, SlotRange, Slots};
+use crate::model::slots::{SLOTS, SlotRange, SlotSet};
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::Effects;
-use crate::protocol::locks::{GroupNumber, Held, LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
+use crate::protocol::locks::{
+    GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockHandle, LockMode, LockRequest, TxnId,
+};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::protocol::turns::Place;
-use crate::state::held_locks::Granted;
+use crate::protocol::turns::QueuePosition;
+use crate::state::held_locks::HeldLocks;
 
 /// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
 /// them, younger transactions would take them, and it could starve.
@@ -37,7 +39,7 @@ pub(crate) struct Coordinator {
     /// Instead of the node's.
     map: Option<Rc<Map>>,
     refusals: u32,
-    patience_ms: u64,
+    lock_timeout_ms: u64,
     /// When its client began, if it was told, and else when it first asked for locks. The job may have waited long in
     /// one group before it learnt that it needs others.
     since_ms: Option<u64>,
@@ -45,14 +47,14 @@ pub(crate) struct Coordinator {
     /// What the last attempt has left to the next, if it has waited for an element.
     turn: Option<Turn>,
     /// Only a job that blocks to take an element has one.
-    place: Option<Place>,
+    position: Option<QueuePosition>,
     /// Above the [round](Wanted::round) of each of its grants.
     next_round: u32,
 }
 
 /// What came of a two-phase commit.
 #[derive(PartialEq)]
-pub(crate) enum Verdict {
+pub(crate) enum CommitOutcome {
     /// The other groups have yet to be told.
     Committed,
     Aborted,
@@ -66,11 +68,11 @@ impl Coordinator {
             link,
             map: None,
             refusals: 0,
-            patience_ms: PATIENCE_MS,
+            lock_timeout_ms: LOCK_TIMEOUT_MS,
             since_ms,
             renewed_ms: 0,
             turn: None,
-            place: None,
+            position: None,
             next_round: 0,
         }
     }
@@ -88,17 +90,17 @@ impl Coordinator {
     }
 
     /// `None` if it holds nothing, and may try again.
-    pub(crate) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
+    pub(crate) async fn lock(&mut self, slots: &SlotSet, mode: LockMode, reads: &Reads) -> Option<HeldLocks> {
         let link = self.link.clone();
-        let holds_up_all = mode != Mode::Passing && slots.is_all() && self.map().ranges().count() > 1;
-        let asks_first = holds_up_all && link.shared().moment.has_split_recovery;
+        let holds_up_all = mode != LockMode::Passing && slots.is_all() && self.map().ranges().count() > 1;
+        let asks_first = holds_up_all && link.state().context.has_split_recovery;
         if asks_first && !passing_locks::all_answer(&link).await {
             return None;
         }
         let mut parts = self.map().share_out(slots);
         let (turn, began_ms) = (self.turn.take(), link.now_ms());
         let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
-        let mut granted = Granted {
+        let mut locks = HeldLocks {
             txn,
             mode,
             is_bucket: slots.is_all(),
@@ -108,32 +110,32 @@ impl Coordinator {
         };
         let since_ms = *self.since_ms.get_or_insert(began_ms);
         self.renewed_ms = began_ms;
-        let is_passing = mode == Mode::Passing;
+        let is_passing = mode == LockMode::Passing;
         let mut at_once = if self.refusals == 0 || is_passing {
             parts.len()
         } else {
             1
         };
         // A slow link must not fail for ever.
-        let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
+        let timeout_ms = (LOCK_TIMEOUT_MS << self.refusals.min(2)).min(LOCK_EXPIRY_MS / 2);
         // All groups have just answered, so it is no dead group that keeps one busy.
         let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
         while let Some(asked) = parts.chunks(at_once).next() {
-            let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
+            let primary = locks.grants.first().map_or(asked[0].0, |(group, _)| *group);
             // Whoever holds up nobody may wait anywhere.
-            let is_patient = asked.len() == 1 || is_passing;
-            let send = |(group, slots): &(GroupNumber, Slots)| {
-                let reads = reads.within(slots, *group == home);
-                let wanted = Wanted {
+            let may_wait = asked.len() == 1 || is_passing;
+            let send = |(group, slots): &(GroupNumber, SlotSet)| {
+                let reads = reads.within(slots, *group == primary);
+                let wanted = LockRequest {
                     txn,
                     mode,
                     slots: slots.clone(),
                     age_ms: link.now_ms().saturating_sub(since_ms),
                     round,
                 };
-                let wait_ms = if is_patient { self.patience_ms } else { 0 };
-                let request = match &self.place {
-                    Some(place) => place.request(wanted, reads, turn.as_ref()),
+                let wait_ms = if may_wait { self.lock_timeout_ms } else { 0 };
+                let request = match &self.position {
+                    Some(position) => position.request(wanted, reads, turn.as_ref()),
                     None => Request::Lock(wanted, reads),
                 };
                 link.send(*group, &request, wait_ms, timeout_ms)
@@ -146,12 +148,12 @@ impl Coordinator {
                     // Not `End`: a late copy of that would abort what this attempt prepares there later.
                     Some(Reply::Granted(grant)) if has_gap => {
                         let ticket = grant.ticket;
-                        link.tell(*group, &Request::Confirm(Held { txn, ticket }));
+                        link.tell(*group, &Request::Confirm(LockHandle { txn, ticket }));
                     }
-                    Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == *slots => {
-                        granted.grants.push((*group, *grant));
+                    Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == *slots => {
+                        locks.grants.push((*group, *grant));
                     }
-                    Some(Reply::Busy) if !is_patient => has_gap = true,
+                    Some(Reply::Busy) if !may_wait => has_gap = true,
                     Some(Reply::Busy) if repeats > 0 => {
                         (repeats, has_gap) = (repeats - 1, true);
                         self.wait_longer();
@@ -179,26 +181,26 @@ impl Coordinator {
             if refusal.is_some() || is_map_behind || link.is_cancelled() {
                 break;
             }
-            let first = (granted.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
+            let first = (locks.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
             parts = map.share_out(&slots.within(SlotRange { first, end: SLOTS }));
             at_once = if has_gap { 1 } else { 2 * at_once };
             round += 1;
-            self.renew(&granted);
+            self.renew(&locks);
         }
         self.next_round = round;
-        granted.slack_ms = link.now_ms() - began_ms + 1;
+        locks.slack_ms = link.now_ms() - began_ms + 1;
         if parts.is_empty() {
-            let moment = link.shared().moment;
-            let dates = granted.grants.iter().map(|(_, grant)| grant.wall_ms);
+            let context = link.state().context;
+            let dates = locks.grants.iter().map(|(_, grant)| grant.wall_ms);
             let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
-            granted.wall_ms = Feed {
+            locks.wall_ms = Feed {
                 wall_ms: latest,
                 ..Feed::default()
             }
-            .date(&moment);
-            return Some(granted);
+            .date(&context);
+            return Some(locks);
         }
-        self.release(&granted);
+        self.release(&locks);
         if let Some(turn) = turn {
             turn.give_up(&link);
         }
@@ -221,17 +223,17 @@ impl Coordinator {
     }
 
     /// Waits behind the earlier clients of one group. The next attempt finds that group's lock its own.
-    async fn queue_in(&mut self, group: GroupNumber, slots: &Slots) {
+    async fn queue_in(&mut self, group: GroupNumber, slots: &SlotSet) {
         let mut parts = self.map().share_out(slots).into_iter();
-        if let Some((place, (_, slots))) = self.place.as_ref().zip(parts.find(|part| part.0 == group)) {
-            let wanted = Wanted {
+        if let Some((position, (_, slots))) = self.position.as_ref().zip(parts.find(|part| part.0 == group)) {
+            let wanted = LockRequest {
                 txn: self.link.random(),
-                mode: Mode::Exclusive,
+                mode: LockMode::Exclusive,
                 slots,
                 age_ms: 0,
                 round: 0,
             };
-            self.turn = Some(place.queue(&self.link, group, wanted).await);
+            self.turn = Some(position.queue(&self.link, group, wanted).await);
             // If it kept its age, it would go before those clients in the other groups' queues for locks.
             (self.refusals, self.since_ms) = (0, None);
         }
@@ -242,95 +244,99 @@ impl Coordinator {
         if let Some(turn) = self.turn.take() {
             turn.give_up(&self.link);
         }
-        if let Some(place) = self.place.take() {
-            place.leave(&self.link);
+        if let Some(position) = self.position.take() {
+            position.leave(&self.link);
         }
     }
 
     fn wait_longer(&mut self) {
-        self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
+        self.lock_timeout_ms = (2 * self.lock_timeout_ms).min(LOCK_TIMEOUT_MS_MAX);
     }
 
     /// Keeps the locks from lapsing.
-    pub(crate) fn renew(&mut self, granted: &Granted) {
-        if self.link.now_ms() >= self.renewed_ms + LAPSE_MS / 4 {
+    pub(crate) fn renew(&mut self, locks: &HeldLocks) {
+        if self.link.now_ms() >= self.renewed_ms + LOCK_EXPIRY_MS / 4 {
             self.renewed_ms = self.link.now_ms();
-            (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::Renew(granted.txn)));
+            (locks.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::Renew(locks.txn)));
         }
     }
 
     /// For a transaction that is sure not to commit.
-    pub(crate) fn release(&self, granted: &Granted) {
-        let (txn, is_committed) = (granted.txn, false);
-        (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
+    pub(crate) fn release(&self, locks: &HeldLocks) {
+        let (txn, is_committed) = (locks.txn, false);
+        (locks.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
     }
 
     /// True if a group has yet to be reconciled. It has released the locks then, and has paused.
-    pub(crate) async fn yields_to_reconciling(&self, granted: &Granted) -> bool {
-        let yields = granted.is_unaligned() && self.link.shared().moment.has_split_recovery;
+    pub(crate) async fn yields_to_reconciling(&self, locks: &HeldLocks) -> bool {
+        let yields = locks.is_unaligned() && self.link.state().context.has_split_recovery;
         if yields {
-            self.release(granted);
-            self.link.sleep(PATIENCE_MS).await;
+            self.release(locks);
+            self.link.sleep(LOCK_TIMEOUT_MS).await;
         }
         yields
     }
 
     /// `effects` has one for each grant.
-    pub(crate) async fn commit(&mut self, granted: &Granted, effects: Vec<Effects>) -> Verdict {
+    pub(crate) async fn commit(&mut self, locks: &HeldLocks, effects: Vec<Effects>) -> CommitOutcome {
         let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
-        let ((home, held), mut effects) = (granted.held(0), effects.into_iter());
+        let ((primary, held), mut effects) = (locks.held(0), effects.into_iter());
         let own = effects.next().expect("a transaction has a home");
-        let prepare = |(place, effects)| {
-            let (group, held) = granted.held(place);
-            (self.link).send(group, &Request::Prepare { held, home, effects }, 0, TIMEOUT_MS)
+        let prepare = |(index, effects)| {
+            let (group, held) = locks.held(index);
+            (self.link).send(group, &Request::Prepare { held, primary, effects }, 0, TIMEOUT_MS)
         };
         let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
         // Long shares take time to log, in which the home's lock would lapse. A short one is late only if its group is
         // down, and then the lock should.
-        while is_long && !self.link.end_within(&numbers, LAPSE_MS / 4).await {
-            self.renew(granted);
+        while is_long && !self.link.end_within(&numbers, LOCK_EXPIRY_MS / 4).await {
+            self.renew(locks);
         }
         let replies = self.link.answers(numbers).await;
         if replies.iter().any(|reply| *reply != Some(Reply::Done)) || self.link.is_cancelled() {
-            self.release(granted);
-            return Verdict::Aborted;
+            self.release(locks);
+            return CommitOutcome::Aborted;
         }
         if is_long {
-            self.link.tell(home, &Request::Renew(granted.txn));
+            self.link.tell(primary, &Request::Renew(locks.txn));
         }
         self.link.report(Report::InDoubt(true));
-        let (others, effects) = (others_of(granted), own);
-        match self.link.call(home, &Request::Decide { held, others, effects }).await {
-            Some(Reply::Done) => Verdict::Committed,
+        let (others, effects) = (others_of(locks), own);
+        match self
+            .link
+            .call(primary, &Request::Decide { held, others, effects })
+            .await
+        {
+            Some(Reply::Done) => CommitOutcome::Committed,
             Some(_) => {
                 self.link.report(Report::InDoubt(false));
-                self.release(granted);
-                Verdict::Aborted
+                self.release(locks);
+                CommitOutcome::Aborted
             }
-            None => Verdict::Unknown,
+            None => CommitOutcome::Unknown,
         }
     }
 
     /// The last step after [`Verdict::Committed`]. True if all groups have applied it.
-    pub(crate) async fn finish(&self, granted: &Granted) -> bool {
-        tell_commit(&self.link, granted.txn, granted.held(0).0, &others_of(granted)).await
+    pub(crate) async fn finish(&self, locks: &HeldLocks) -> bool {
+        tell_commit(&self.link, locks.txn, locks.held(0).0, &others_of(locks)).await
     }
 }
 
-fn others_of(granted: &Granted) -> Vec<GroupNumber> {
-    granted.grants.iter().skip(1).map(|(group, _)| *group).collect()
+fn others_of(locks: &HeldLocks) -> Vec<GroupNumber> {
+    locks.grants.iter().skip(1).map(|(group, _)| *group).collect()
 }
 
 /// The home forgets the decision only when all others have committed their parts: they would take it for aborted.
-pub(crate) async fn tell_commit(link: &Link, txn: TxnId, home: GroupNumber, others: &[GroupNumber]) -> bool {
+pub(crate) async fn tell_commit(link: &Link, txn: TxnId, primary: GroupNumber, others: &[GroupNumber]) -> bool {
     let is_committed = true;
     let replies = link.call_all(others.iter().map(|group| (*group, Request::End { txn, is_committed })));
     if active(Mutant::DecisionDroppedEarly) {
-        link.tell(home, &Request::Forget(txn));
+        link.tell(primary, &Request::Forget(txn));
     }
     let is_applied = replies.await.iter().all(|reply| *reply == Some(Reply::Done));
     if is_applied && !others.is_empty() {
-        link.tell(home, &Request::Forget(txn));
+        link.tell(primary, &Request::Forget(txn));
     }
     is_applied
 }

@@ -3,10 +3,12 @@
 
 use crate::coordinator::task::Link;
 use crate::language::ListedPage;
-use crate::model::slots::{SLOTS, SlotRange, Slots};
-use crate::protocol::locks::{GroupNumber, Held, LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
+use crate::model::slots::{SLOTS, SlotRange, SlotSet};
+use crate::protocol::locks::{
+    GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockHandle, LockMode, LockRequest,
+};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// The pause after a survey has got nothing, in milliseconds.
 pub(crate) const AGAIN_MS: u64 = 20;
@@ -15,8 +17,8 @@ const SCAN_GROUPS_MAX: usize = 32;
 
 /// For a [scan](ListedPage::Scan), locks the groups from its slot on, up to the first that does not answer. For any
 /// other page, locks all that answer. `None` if it has got none, and may try again.
-pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
-    let (txn, mode, began_ms) = (link.random(), Mode::Passing, link.now_ms());
+pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
+    let (txn, mode, began_ms) = (link.random(), LockMode::Passing, link.now_ms());
     let (is_scan, first) = match page {
         ListedPage::Scan(first) => (true, first),
         _ => (false, 0),
@@ -25,8 +27,8 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
     if is_scan {
         parts.truncate(SCAN_GROUPS_MAX);
     }
-    let send = |(group, slots): &(GroupNumber, Slots)| {
-        let wanted = Wanted {
+    let send = |(group, slots): &(GroupNumber, SlotSet)| {
+        let wanted = LockRequest {
             txn,
             mode,
             slots: slots.clone(),
@@ -34,7 +36,7 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
             round: 0,
         };
         // The other groups' locks must outlast the wait for this one.
-        let (wait_ms, timeout_ms) = (PATIENCE_MS_MAX / 2, LAPSE_MS / 2);
+        let (wait_ms, timeout_ms) = (LOCK_TIMEOUT_MS_MAX / 2, LOCK_EXPIRY_MS / 2);
         let request = Request::Lock(wanted, Reads::default());
         if is_scan && slots.bounds().first == first {
             link.send(*group, &request, wait_ms, timeout_ms)
@@ -46,7 +48,7 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
     let (mut grants, mut has_gap, mut has_moved) = (Vec::new(), false, false);
     for ((group, slots), reply) in parts.into_iter().zip(replies) {
         match reply {
-            Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == slots => grants.push((group, *grant)),
+            Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == slots => grants.push((group, *grant)),
             Some(Reply::Moved(end)) => {
                 link.on_moved(group, end).await;
                 // Otherwise the new group can't be asked yet, and counts as one that does not answer.
@@ -64,13 +66,13 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
     }
     for (group, grant) in grants.drain(kept..) {
         let ticket = grant.ticket;
-        link.tell(group, &Request::Confirm(Held { txn, ticket }));
+        link.tell(group, &Request::Confirm(LockHandle { txn, ticket }));
     }
     if grants.is_empty() {
         link.sleep(AGAIN_MS).await;
         return None;
     }
-    Some(Granted {
+    Some(HeldLocks {
         txn,
         mode,
         is_bucket: first == 0 && end == SLOTS && !has_gap,
@@ -89,7 +91,7 @@ pub(crate) async fn all_answer(link: &Link) -> bool {
     let have_answered = replies.iter().all(|reply| *reply == Some(Reply::Done));
     if !have_answered {
         let is_filling = replies.contains(&Some(Reply::Busy));
-        link.sleep(if is_filling { PATIENCE_MS } else { AGAIN_MS }).await;
+        link.sleep(if is_filling { LOCK_TIMEOUT_MS } else { AGAIN_MS }).await;
     }
     have_answered
 }

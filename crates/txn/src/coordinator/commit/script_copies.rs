@@ -29,14 +29,14 @@ fn tell_others(link: &Link, holders: &[GroupNumber], request: &Request) {
 }
 
 /// Gives `home` those of the scripts that a group has which answers. `None` if it is to be tried again.
-pub(crate) async fn fetch(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()> {
+pub(crate) async fn fetch(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option<()> {
     for shas in shas.chunks(SHAS_MAX) {
-        fetch_some(link, home, shas).await?;
+        fetch_some(link, primary, shas).await?;
     }
     Some(())
 }
 
-async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()> {
+async fn fetch_some(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option<()> {
     let (mut unheard, mut missing) = (Vec::from_iter(link.map().ranges()), BTreeSet::from_iter(shas));
     let request = Request::HasScripts(shas.to_vec());
     for timeout_ms in SEARCH_MS {
@@ -60,7 +60,7 @@ async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()
                         if !missing.contains(sha) {
                             continue;
                         }
-                        match copy(link, group, home, sha).await? {
+                        match copy(link, group, primary, sha).await? {
                             Reply::Done => _ = missing.remove(sha),
                             Reply::Busy => return None,
                             // The home's disk is full, so it would refuse every other copy too.

@@ -5,47 +5,47 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::coordinator::checkpoints::{self, Setback};
+use crate::coordinator::checkpoints::{self, AlignError};
 use crate::coordinator::commit::fetcher::{Failure, Fetcher};
 use crate::coordinator::commit::turns::{self, Turn};
-use crate::coordinator::commit::{Coordinator, Verdict, passing_locks, script_copies};
+use crate::coordinator::commit::{CommitOutcome, Coordinator, passing_locks, script_copies};
 use crate::coordinator::routing::map::{Map, Needs};
-use crate::coordinator::task::{Report, Routine};
+use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::Database;
 use crate::database::languages::Languages;
 use crate::language::ListedPage;
-use crate::model::access_plan::Plan;
+use crate::model::access_plan::AccessPlan;
 use crate::model::answers::CallId;
-use crate::model::context::Moment;
+use crate::model::context::JobContext;
 use crate::model::error::Error;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::ENVELOPE_BYTES;
 use crate::model::redirect::Need;
 use crate::model::root::Root;
 use crate::model::script_records::Script;
-use crate::model::slots::{SLOTS, Slots};
+use crate::model::slots::{SLOTS, SlotSet};
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::{GroupNumber, LAPSE_MS, Mode};
+use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::protocol::turns::Place;
+use crate::protocol::turns::QueuePosition;
 use crate::scripts::Misses;
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 use crate::state::scope::Scope;
 
-impl Routine {
+impl CoordinatorTask {
     /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
     /// `since_ms` is when its client began, by the clock of [`Self::go_on`]: older jobs go first in the queues for
     /// locks.
     pub fn transaction(
         map: Rc<Map>,
-        moment: Moment,
+        context: JobContext,
         languages: Languages,
         (job, mut needs): (Job, Needs),
         since_ms: Option<u64>,
         (wait_ms, job_ms_max): (u64, u64),
     ) -> Self {
-        Self::new(map, moment, async move |link| {
+        Self::new(map, context, async move |link| {
             let mut reads = Reads::default();
             if let Some(language) = languages.find(job.language()) {
                 language.declare(&job, &mut |named| {
@@ -54,18 +54,18 @@ impl Routine {
                 });
             }
             let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
-            let page = page.filter(|_| moment.has_split_recovery);
+            let page = page.filter(|_| context.has_split_recovery);
             if page.is_some() {
                 needs = Needs::default();
-                needs.add(Need::Survey);
+                needs.add(Need::AllGroups);
             }
             // If a group refuses the checkpoint, a watch from the listing begins at an earlier one.
             while page == Some(ListedPage::First)
                 && !link.is_cancelled()
-                && matches!(checkpoints::cover_all(&link).await, Err(Setback::Again))
+                && matches!(checkpoints::cover_all(&link).await, Err(AlignError::Again))
             {}
-            let takes_turns = wait_ms > 0 && job.may_write() && moment.has_split_recovery;
-            let place = takes_turns.then(|| Place::new(&link, since_ms));
+            let takes_turns = wait_ms > 0 && job.may_write() && context.has_split_recovery;
+            let position = takes_turns.then(|| QueuePosition::new(&link, since_ms));
             // A wait for an element gives no precedence for locks.
             let since_ms = since_ms.filter(|_| wait_ms == 0);
             let mut transaction = Transaction {
@@ -74,7 +74,7 @@ impl Routine {
                 sought: BTreeSet::new(),
                 waits_until_ms: link.now_ms().saturating_add(wait_ms),
                 coordinator: Coordinator {
-                    place,
+                    position,
                     ..Coordinator::new(link, since_ms)
                 },
                 languages,
@@ -107,47 +107,47 @@ struct Transaction {
 impl Transaction {
     /// False if it has had no effect, and is to be tried again.
     async fn attempt(&mut self) -> bool {
-        let Some(Plan { slots, names }) = self.plan().await else {
+        let Some(AccessPlan { slots, names }) = self.plan().await else {
             return false;
         };
         self.reads.names = names;
         let (slots, mut mode) = self.needs.locks(&self.job, &self.reads, &slots);
         if self.page.is_some() && !self.needs.writes {
-            mode = Mode::Passing;
+            mode = LockMode::Passing;
         }
-        let Some(mut granted) = self.lock(&slots, mode).await else {
+        let Some(mut locks) = self.lock(&slots, mode).await else {
             return false;
         };
-        if self.coordinator.yields_to_reconciling(&granted).await {
+        if self.coordinator.yields_to_reconciling(&locks).await {
             return false;
         }
         // Only beside a member of release 0.3.0, where nothing reconciles: the transaction aligns the groups itself.
-        if granted.is_unaligned() && !granted.meets(Need::Alignment) {
+        if locks.is_unaligned() && !locks.meets(Need::Alignment) {
             self.needs.add(Need::Alignment);
-            self.coordinator.release(&granted);
+            self.coordinator.release(&locks);
             return false;
         }
-        if mode == Mode::Passing && self.page != Some(ListedPage::Statistics) && granted.differ_in_flushes() {
+        if mode == LockMode::Passing && self.page != Some(ListedPage::Statistics) && locks.differ_in_flushes() {
             // It would miss the keys that the flush's transaction writes again. Shared locks wait for its end.
             self.page = None;
             self.needs.add(Need::Bucket);
-            self.coordinator.release(&granted);
+            self.coordinator.release(&locks);
             return false;
         }
-        let (link, ran) = (self.coordinator.link.clone(), self.run(&mut granted).await);
+        let (link, ran) = (self.coordinator.link.clone(), self.run(&mut locks).await);
         if ran.is_some() && !self.missed.is_empty() {
-            self.coordinator.release(&granted);
-            self.seek_scripts(granted.held(0).0).await;
+            self.coordinator.release(&locks);
+            self.seek_scripts(locks.held(0).0).await;
             return false;
         }
         let (done, root, replies) = match ran {
             Some((done, root)) => match done.ending.clone() {
                 Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
                 Ending::Waits(signals) => {
-                    link.shared().held_bytes = 0;
-                    let (mut place, until_ms) = (self.coordinator.place.take(), self.waits_until_ms);
-                    let groups = turns::await_elements(&link, &granted, signals, place.as_mut(), until_ms).await;
-                    let (txn, round) = (granted.txn, self.coordinator.next_round);
+                    link.state().held_bytes = 0;
+                    let (mut position, until_ms) = (self.coordinator.position.take(), self.waits_until_ms);
+                    let groups = turns::await_elements(&link, &locks, signals, position.as_mut(), until_ms).await;
+                    let (txn, round) = (locks.txn, self.coordinator.next_round);
                     let turn = groups.map(|groups| Turn {
                         txn,
                         round,
@@ -156,7 +156,7 @@ impl Transaction {
                     });
                     self.coordinator = Coordinator {
                         turn,
-                        place,
+                        position,
                         ..Coordinator::new(link, None)
                     };
                     return false;
@@ -166,20 +166,20 @@ impl Transaction {
                         self.needs.add(redirect.need);
                     }
                     if !active(Mutant::WaitsInHeldGroup) {
-                        self.coordinator.release(&granted);
+                        self.coordinator.release(&locks);
                     }
                     return false;
                 }
             },
             None => {
-                self.coordinator.release(&granted);
+                self.coordinator.release(&locks);
                 return false;
             }
         };
-        if mode != Mode::Exclusive {
+        if mode != LockMode::Exclusive {
             self.needs.writes = !done.writes.is_empty();
             let confirm = |(group, held)| (group, Request::Confirm(held));
-            let all = (0..granted.grants.len()).map(|place| confirm(granted.held(place)));
+            let all = (0..locks.grants.len()).map(|index| confirm(locks.held(index)));
             let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
             let is_done = (are_held || active(Mutant::ReaderUnconfirmed)) && !self.needs.writes;
             if is_done {
@@ -189,41 +189,41 @@ impl Transaction {
         }
         let new = (done.writes.iter()).filter_map(|(name, record)| Script::in_write(name, record.as_ref()));
         let scripts = Vec::from_iter(new);
-        let effects = granted.effects(&root, done.writes, done.signals);
-        let verdict = self.coordinator.commit(&granted, effects).await;
-        if verdict == Verdict::Committed {
-            let holders = Vec::from_iter(granted.grants.iter().map(|(group, _)| *group));
+        let effects = locks.effects(&root, done.writes, done.signals);
+        let outcome = self.coordinator.commit(&locks, effects).await;
+        if outcome == CommitOutcome::Committed {
+            let holders = Vec::from_iter(locks.grants.iter().map(|(group, _)| *group));
             script_copies::spread(&link, &holders, scripts);
             self.answer(replies, done.published);
             self.coordinator.leave();
-            self.coordinator.finish(&granted).await;
+            self.coordinator.finish(&locks).await;
         }
-        verdict != Verdict::Aborted
+        outcome != CommitOutcome::Aborted
     }
 
-    async fn lock(&mut self, slots: &Slots, mode: Mode) -> Option<Granted> {
+    async fn lock(&mut self, slots: &SlotSet, mode: LockMode) -> Option<HeldLocks> {
         let link = self.coordinator.link.clone();
         match (mode, self.page) {
-            (Mode::Passing, Some(page @ (ListedPage::Scan(_) | ListedPage::Statistics))) => {
+            (LockMode::Passing, Some(page @ (ListedPage::Scan(_) | ListedPage::Statistics))) => {
                 passing_locks::lock(&link, page).await
             }
             _ => self.coordinator.lock(slots, mode, &self.reads).await,
         }
     }
 
-    async fn seek_scripts(&mut self, home: GroupNumber) {
+    async fn seek_scripts(&mut self, primary: GroupNumber) {
         let (link, missed) = (&self.coordinator.link, std::mem::take(&mut self.missed));
-        match script_copies::fetch(link, home, &missed).await {
-            Some(()) => self.sought.extend(missed.into_iter().map(|sha| (home, sha))),
+        match script_copies::fetch(link, primary, &missed).await {
+            Some(()) => self.sought.extend(missed.into_iter().map(|sha| (primary, sha))),
             None => link.sleep(1 + link.random() % 20).await,
         }
     }
 
     /// `None` if a group has not answered.
-    async fn plan(&self) -> Option<Plan> {
+    async fn plan(&self) -> Option<AccessPlan> {
         let (link, map) = (&self.coordinator.link, self.coordinator.link.map());
         let Some(language) = self.languages.find(self.job.language()).filter(|it| it.plans()) else {
-            return Some(Plan::default());
+            return Some(AccessPlan::default());
         };
         let mut is_fresh = false;
         loop {
@@ -235,7 +235,7 @@ impl Transaction {
                 }
                 Err(name) => {
                     let (group, peek) = (map.group_of(link.random() as u16 % SLOTS), Request::Peek(name.clone()));
-                    let Some(Reply::Record(record)) = link.answer(link.send(group, &peek, 0, LAPSE_MS / 2)).await
+                    let Some(Reply::Record(record)) = link.answer(link.send(group, &peek, 0, LOCK_EXPIRY_MS / 2)).await
                     else {
                         link.sleep(1 + link.random() % 20).await;
                         return None;
@@ -253,55 +253,55 @@ impl Transaction {
     }
 
     /// Runs the job, and answers the root after it too. `None` if a lock is lost.
-    async fn run(&mut self, granted: &mut Granted) -> Option<(Done, Root)> {
+    async fn run(&mut self, locks: &mut HeldLocks) -> Option<(Done, Root)> {
         let link = self.coordinator.link.clone();
-        let mut fetcher = Fetcher::new(link.clone(), granted);
-        let mut moment = Moment {
-            time_ms: granted.time_ms(),
+        let mut fetcher = Fetcher::new(link.clone(), locks);
+        let mut context = JobContext {
+            time_ms: locks.time_ms(),
             seed: link.random(),
-            is_full: granted.is_full(),
+            is_full: locks.is_full(),
             may_wait: link.now_ms() < self.waits_until_ms,
-            keeps_expired: granted.mode == Mode::Passing,
-            ..link.shared().moment
+            keeps_expired: locks.mode == LockMode::Passing,
+            ..link.state().context
         };
-        let limits = &mut moment.limits;
-        if !moment.has_split_recovery {
+        let limits = &mut context.limits;
+        if !context.has_split_recovery {
             // A group of release 0.3.0 does not tell of its feed, and takes no request that is longer than a job.
             limits.writes_bytes = (limits.writes_bytes / 2).min(limits.job_bytes - ENVELOPE_BYTES);
-        } else if granted.has_feed() {
+        } else if locks.has_feed() {
             limits.writes_bytes /= 2;
         }
         let mut database = Database::new(self.languages.clone());
         {
-            let (state, root) = (&mut *database.tx.state(), granted.root(moment.split?.salt));
+            let (state, root) = (&mut *database.tx.state(), locks.root(context.split?.salt));
             (state.root, state.stored_root) = (root, Some(root));
-            state.scope = Scope::Transaction(Box::new(granted.clone()));
+            state.scope = Scope::Transaction(Box::new(locks.clone()));
         }
-        database.begin(CallId::default(), &self.job, moment);
-        database.tx.state().draft.is_new = true;
-        database.tx.state().draft.is_out_of_room = granted.is_out_of_room();
+        database.begin(CallId::default(), &self.job, context);
+        database.tx.state().write_set.is_new = true;
+        database.tx.state().write_set.is_out_of_room = locks.is_out_of_room();
         let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
         while !link.is_cancelled() {
-            self.coordinator.renew(granted);
-            link.shared().held_bytes = {
-                let draft = &database.tx.state().draft;
-                fetcher.held_bytes() + draft.held_bytes + draft.written_bytes() + draft.replies.len()
+            self.coordinator.renew(locks);
+            link.state().held_bytes = {
+                let write_set = &database.tx.state().write_set;
+                fetcher.held_bytes() + write_set.held_bytes + write_set.written_bytes() + write_set.replies.len()
             };
             if link.now_ms() >= stop_ms {
                 (given, stop_ms) = (Given::Nothing, u64::MAX);
                 let after_ms = self.job_ms_max;
                 database.abort(Error::Stopped { after_ms });
             }
-            let fetched = match database.go_on(std::mem::take(&mut given)) {
-                Step::Get(name) => fetcher.get(granted, name).await.map(Given::Record),
-                Step::Scan(range) => fetcher.scan(granted, range).await.map(Given::Page),
+            let fetched = match database.advance(std::mem::take(&mut given)) {
+                Step::Get(name) => fetcher.get(locks, name).await.map(Given::Record),
+                Step::Scan(range) => fetcher.scan(locks, range).await.map(Given::Page),
                 Step::Pause => {
                     link.sleep(0).await;
                     continue;
                 }
                 Step::Done(done) => {
-                    let (home, missed) = (granted.held(0).0, database.tx.memo::<Misses>().0.take());
-                    let is_unsought = |sha: &Bytes| !self.sought.contains(&(home, sha.clone()));
+                    let (primary, missed) = (locks.held(0).0, database.tx.memo::<Misses>().0.take());
+                    let is_unsought = |sha: &Bytes| !self.sought.contains(&(primary, sha.clone()));
                     self.missed = missed.into_iter().filter(is_unsought).collect();
                     return Some((done, database.tx.state().root));
                 }

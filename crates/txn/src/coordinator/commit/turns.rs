@@ -4,11 +4,11 @@
 use bytes::Bytes;
 
 use crate::coordinator::task::{Link, TIMEOUT_MS};
-use crate::model::slots::{Slots, slot_of};
-use crate::protocol::locks::{GroupNumber, LAPSE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
+use crate::model::slots::{SlotSet, slot_of};
+use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS_MAX, LockRequest, TxnId};
 use crate::protocol::requests::{Reads, Request};
-use crate::protocol::turns::{AWAIT_MS_MAX, Place, Rank};
-use crate::state::held_locks::Granted;
+use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
+use crate::state::held_locks::HeldLocks;
 
 /// At a coordinator: the locks that groups may have granted again, or may still.
 pub(crate) struct Turn {
@@ -20,11 +20,11 @@ pub(crate) struct Turn {
     pub follows_wait: bool,
 }
 
-impl Place {
+impl QueuePosition {
     /// For a job that began at this time of the link.
     pub(crate) fn new(link: &Link, since_ms: Option<u64>) -> Self {
         let age_ms = since_ms.map_or(0, |since_ms| link.now_ms().saturating_sub(since_ms));
-        let since_wall_ms = link.shared().moment.wall_ms.saturating_sub(age_ms);
+        let since_wall_ms = link.state().context.wall_ms.saturating_sub(age_ms);
         let id = link.random();
         Self {
             rank: Rank { since_wall_ms, id },
@@ -33,31 +33,31 @@ impl Place {
     }
 
     /// The request for a lock, in the attempt that has this turn.
-    pub(crate) fn request(&self, wanted: Wanted, reads: Reads, turn: Option<&Turn>) -> Request {
+    pub(crate) fn request(&self, wanted: LockRequest, reads: Reads, turn: Option<&Turn>) -> Request {
         let follows_wait = turn.is_some_and(|turn| turn.follows_wait);
         let is_claimed = |signal: &&Bytes| follows_wait && wanted.slots.around(slot_of(&signal[1..])).is_some();
-        let place = Self {
+        let position = Self {
             rank: self.rank,
             signals: self.signals.iter().filter(is_claimed).cloned().collect(),
         };
         Request::LockInTurn {
             wanted,
             reads,
-            place,
+            position,
             queues: false,
         }
     }
 
     /// The job holds no lock. It waits in a group until the earlier clients there have been served.
-    pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: Wanted) -> Turn {
+    pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: LockRequest) -> Turn {
         let (txn, rank, signals) = (wanted.txn, self.rank, Vec::new());
         let request = Request::LockInTurn {
             wanted,
             reads: Reads::default(),
-            place: Self { rank, signals },
+            position: Self { rank, signals },
             queues: true,
         };
-        link.answer(link.send(group, &request, PATIENCE_MS_MAX, LAPSE_MS / 2))
+        link.answer(link.send(group, &request, LOCK_TIMEOUT_MS_MAX, LOCK_EXPIRY_MS / 2))
             .await;
         Turn {
             txn,
@@ -69,7 +69,7 @@ impl Place {
 
     /// Ends its claims.
     pub(crate) fn leave(self, link: &Link) {
-        let slots = Slots::from_iter(self.keys().map(slot_of));
+        let slots = SlotSet::from_iter(self.keys().map(slot_of));
         let groups = link.map().share_out(&slots).into_iter().map(|(group, _)| group);
         link.tell_all(groups, &Request::Leave(self.rank));
     }
@@ -87,29 +87,29 @@ impl Turn {
 /// its turn; `None` for a job without a place, such as a reader, which takes no element from anybody.
 pub(crate) async fn await_elements(
     link: &Link,
-    granted: &Granted,
+    locks: &HeldLocks,
     signals: Vec<Bytes>,
-    mut place: Option<&mut Place>,
+    mut position: Option<&mut QueuePosition>,
     until_ms: u64,
 ) -> Option<Vec<GroupNumber>> {
-    let mut by_grant = vec![Vec::new(); granted.grants.len()];
-    for (at, signal) in granted.by_grant(signals) {
+    let mut by_grant = vec![Vec::new(); locks.grants.len()];
+    for (at, signal) in locks.by_grant(signals) {
         by_grant[at].push(signal);
     }
-    if let Some(place) = &mut place {
-        place.signals = by_grant.concat();
+    if let Some(position) = &mut position {
+        position.signals = by_grant.concat();
     }
-    let rank = place.map(|place| place.rank);
+    let rank = position.map(|position| position.rank);
     let wait_ms = until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
     let (mut numbers, mut groups) = (Vec::new(), Vec::new());
     for (at, signals) in by_grant.into_iter().enumerate() {
-        let (group, held) = granted.held(at);
+        let (group, held) = locks.held(at);
         if signals.is_empty() {
             link.tell(group, &Request::Confirm(held));
             continue;
         }
         let request = match rank {
-            Some(rank) => Request::AwaitTurn(held, Place { rank, signals }),
+            Some(rank) => Request::AwaitTurn(held, QueuePosition { rank, signals }),
             None => Request::Await(held, signals),
         };
         numbers.push(link.send(group, &request, wait_ms, TIMEOUT_MS));

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 
 use crate::database::languages::DynLanguage;
-use crate::model::access_plan::Plan;
+use crate::model::access_plan::AccessPlan;
 use crate::model::job::Job;
 use crate::model::limits::ITEM_BYTES;
 use crate::model::names::Name;
@@ -42,8 +42,8 @@ impl Directory {
     }
 
     /// The error is the name of a record that it lacks.
-    pub(crate) fn plan(&self, language: &Rc<dyn DynLanguage>, job: &Job) -> Result<Plan, Name> {
-        self.tx.state().draft = Default::default();
+    pub(crate) fn plan(&self, language: &Rc<dyn DynLanguage>, job: &Job) -> Result<AccessPlan, Name> {
+        self.tx.state().write_set = Default::default();
         let mut planning = language.clone().plan(self.tx.clone(), job.clone());
         let (mut used, mut pauses) = (Vec::new(), 0);
         loop {
@@ -58,7 +58,7 @@ impl Directory {
                     used.extend((!used.contains(&name)).then_some(name));
                 }
                 Some(Ok(Step::Pause)) if pauses < PAUSES_MAX => pauses += 1,
-                _ => return Ok(Plan::default()),
+                _ => return Ok(AccessPlan::default()),
             }
         }
     }
@@ -73,7 +73,7 @@ impl Directory {
     }
 
     /// Drops the copies that this plan has come from.
-    pub(crate) fn forget(&self, plan: &Plan) {
+    pub(crate) fn forget(&self, plan: &AccessPlan) {
         let copies = &mut *self.copies.borrow_mut();
         plan.names.iter().for_each(|name| drop(copies.records.remove(name)));
     }

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use crate::coordinator::routing::directory::Directory;
 use crate::database::languages::Languages;
-use crate::model::access_plan::Plan;
+use crate::model::access_plan::AccessPlan;
 use crate::model::job::Job;
 use crate::model::redirect::Need;
-use crate::model::slots::{SLOTS, SlotRange, Slots, slot_of};
+use crate::model::slots::{SLOTS, SlotRange, SlotSet, slot_of};
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::{GroupNumber, Mode};
+use crate::protocol::locks::{GroupNumber, LockMode};
 use crate::protocol::requests::Reads;
 
 /// After so many redirects a job locks the whole bucket: it finds ever new keys.
@@ -88,7 +88,7 @@ impl Map {
     }
 
     /// The groups that have some of these slots, in order.
-    pub(crate) fn share_out(&self, slots: &Slots) -> Vec<(GroupNumber, Slots)> {
+    pub(crate) fn share_out(&self, slots: &SlotSet) -> Vec<(GroupNumber, SlotSet)> {
         let bounds = slots.bounds();
         let near = (self.ranges().skip_while(|(_, range)| range.end <= bounds.first))
             .take_while(|(_, range)| range.first < bounds.end);
@@ -136,7 +136,7 @@ impl Map {
                 // The coordinator fetches what the directory lacks.
                 _ => return Route::Transaction,
             },
-            None => Plan::default(),
+            None => AccessPlan::default(),
         };
         let mut groups = needs.slots.iter().chain(&plan.slots).map(|slot| self.group_of(*slot));
         let mut chosen = groups.next();
@@ -175,29 +175,36 @@ impl Needs {
             Need::Slot(slot) if self.slots.len() < MISSES_MAX => self.slots.push(slot),
             Need::Range(range) if self.ranges.len() < MISSES_MAX => self.ranges.push(range),
             Need::Slot(_) | Need::Range(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
-            Need::Survey => self.of_bucket = self.of_bucket.or(Some(need)),
+            Need::AllGroups => self.of_bucket = self.of_bucket.or(Some(need)),
             Need::Alignment => (self.of_bucket, self.writes) = (Some(Need::Bucket), true),
         }
         true
     }
 
     /// False if the plan has missed a slot.
-    pub(crate) fn are_in(&self, plan: &Plan) -> bool {
+    pub(crate) fn are_in(&self, plan: &AccessPlan) -> bool {
         self.slots.iter().all(|slot| plan.slots.contains(slot))
     }
 
     /// What a transaction locks that reads these keys, and plans on these slots.
-    pub(crate) fn locks(&self, job: &Job, reads: &Reads, planned: &[u16]) -> (Slots, Mode) {
+    pub(crate) fn locks(&self, job: &Job, reads: &Reads, planned: &[u16]) -> (SlotSet, LockMode) {
         let mode = match self.of_bucket {
-            _ if job.may_write() || self.writes => Mode::Exclusive,
-            Some(Need::Survey) if !job.is_transaction() => Mode::Passing,
-            _ => Mode::Shared,
+            _ if job.may_write() || self.writes => LockMode::Exclusive,
+            Some(Need::AllGroups) if !job.is_transaction() => LockMode::Passing,
+            _ => LockMode::Shared,
         };
         let named = (reads.keys.iter().map(|key| slot_of(key))).chain(self.slots.iter().chain(planned).copied());
         let slots = match self.of_bucket {
             Some(_) => SlotRange::ALL.into(),
-            None => Slots::from_iter(named.chain(self.ranges.iter().flat_map(|range| range.first..range.end))),
+            None => SlotSet::from_iter(named.chain(self.ranges.iter().flat_map(|range| range.first..range.end))),
         };
-        (if slots.is_sound() { slots } else { Slots::from_iter([0]) }, mode)
+        (
+            if slots.is_valid() {
+                slots
+            } else {
+                SlotSet::from_iter([0])
+            },
+            mode,
+        )
     }
 }

@@ -8,9 +8,9 @@ use crate::model::page::Write;
 use crate::model::slots::SlotRange;
 use crate::model::transfer::length_of;
 use crate::mutants::{Mutant, active};
-use crate::protocol::locks::{GroupNumber, Held, Mode};
+use crate::protocol::locks::{GroupNumber, LockHandle, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::state::held_locks::Granted;
+use crate::state::held_locks::HeldLocks;
 
 /// The slots are locked once so few written records are left to copy.
 const BACKLOG_MAX: u64 = 500;
@@ -42,12 +42,12 @@ impl Child {
 pub(crate) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<Child> {
     let activation = match link.call(parent, &Request::Begin(first)).await? {
         Reply::Lost => return Some(Child::LacksSlots),
-        Reply::Begun { attempt, slots } if slots.is_sound() => {
+        Reply::Begun { attempt, slots } if slots.is_valid() => {
             // The child serves, and a rescue has made the parent forget that.
             if clear(link, child, attempt).await? == Child::Serves {
                 return Some(Child::Serves);
             }
-            let copy = Copy {
+            let copy = SplitCopier {
                 link,
                 parent,
                 child,
@@ -85,7 +85,7 @@ pub(crate) async fn clear(link: &Link, child: GroupNumber, attempt: u64) -> Opti
     }
 }
 
-struct Copy<'a> {
+struct SplitCopier<'a> {
     link: &'a Link,
     parent: GroupNumber,
     child: GroupNumber,
@@ -95,7 +95,7 @@ struct Copy<'a> {
     keys: u64,
 }
 
-impl Copy<'_> {
+impl SplitCopier<'_> {
     /// Answers the request that activates the child.
     async fn run(mut self, slots: SlotRange) -> Option<Request> {
         while self.next_piece().await?.is_none() {}
@@ -107,31 +107,31 @@ impl Copy<'_> {
                 }
             }
             if active(Mutant::SplitIgnoresLocks) {
-                return self.hand(Held::default()).await;
+                return self.hand(LockHandle::default()).await;
             }
-            let Some(granted) = coordinator
-                .lock(&slots.into(), Mode::Exclusive, &Reads::default())
+            let Some(locks) = coordinator
+                .lock(&slots.into(), LockMode::Exclusive, &Reads::default())
                 .await
             else {
                 continue;
             };
-            let activation = self.finish(&mut coordinator, &granted).await;
+            let activation = self.finish(&mut coordinator, &locks).await;
             if activation.is_none() {
-                coordinator.release(&granted);
+                coordinator.release(&locks);
             }
             return activation;
         }
         None
     }
 
-    async fn finish(&mut self, coordinator: &mut Coordinator, granted: &Granted) -> Option<Request> {
+    async fn finish(&mut self, coordinator: &mut Coordinator, locks: &HeldLocks) -> Option<Request> {
         while self.next_piece().await?? > 0 {
-            coordinator.renew(granted);
+            coordinator.renew(locks);
         }
-        self.hand(granted.held(0).1).await
+        self.hand(locks.held(0).1).await
     }
 
-    async fn hand(&self, held: Held) -> Option<Request> {
+    async fn hand(&self, held: LockHandle) -> Option<Request> {
         let request = Request::Hand {
             held,
             attempt: self.attempt,

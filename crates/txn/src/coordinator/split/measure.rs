@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::coordinator::routing::map::Map;
-use crate::coordinator::task::{Report, Routine};
-use crate::model::context::Moment;
+use crate::coordinator::task::{CoordinatorTask, Report};
+use crate::model::context::JobContext;
 use crate::model::names::Name;
 use crate::model::slots::SlotRange;
 use crate::protocol::locks::GroupNumber;
@@ -16,11 +16,11 @@ const HALF_SHARE_MIN: u64 = 10;
 /// In a bucket with a size, a half's share of the bytes exceeds its share of the slots by so much at most.
 const UNEVEN_PERCENT_MAX: u128 = 10;
 
-impl Routine {
+impl CoordinatorTask {
     /// Reads the group's records, and reports [`Report::Median`], [`Report::Indivisible`] or [`Report::Uneven`], unless
     /// a call fails or the group has been emptied.
-    pub fn measure(map: Rc<Map>, moment: Moment, group: GroupNumber) -> Self {
-        Self::new(map, moment, async move |link| {
+    pub fn measure(map: Rc<Map>, context: JobContext, group: GroupNumber) -> Self {
+        Self::new(map, context, async move |link| {
             let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
             while let Some(from) = next {
                 let Some(Reply::Sizes(page, rest)) = link.call(group, &Request::Measure(from)).await else {
@@ -42,7 +42,7 @@ impl Routine {
                 .ranges()
                 .find(|(other, _)| *other == group)
                 .map(|(_, slots)| slots);
-            let may_split = |first| moment.size.bytes_max == 0 || slots.is_some_and(|it| is_even(&sizes, it, first));
+            let may_split = |first| context.size.bytes_max == 0 || slots.is_some_and(|it| is_even(&sizes, it, first));
             link.report(match median(&sizes) {
                 Some(first) if may_split(first) => Report::Median(first),
                 Some(_) => Report::Uneven,

@@ -12,7 +12,7 @@ use crate::protocol::split::Offer;
 /// none does, the child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest
 /// goes first. `None` if this attempt has failed.
 pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
-    let (map, has_split_recovery) = (link.map(), link.shared().moment.has_split_recovery);
+    let (map, has_split_recovery) = (link.map(), link.state().context.has_split_recovery);
     let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
     let below = Vec::from_iter(map.ranges().filter(|(_, slots)| slots.first < first));
     let mut nearest = None;
@@ -21,7 +21,7 @@ pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option
             return Some(());
         } else if has_split_recovery {
             let offer = match link.call(parent, &Request::Offer(SlotRange { first, end })).await? {
-                Reply::Offer(offer) if offer.inheritance.is_sound() => offer,
+                Reply::Offer(offer) if offer.inheritance.is_valid() => offer,
                 _ => return None,
             };
             if offer.has_copy {

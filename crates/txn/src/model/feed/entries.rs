@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::model::codec::{Reader, put_bytes, put_number};
 use crate::model::feed::records::Record;
-use crate::model::names::{self, Home};
+use crate::model::names::{self, Owner};
 use crate::model::page::Write;
 
 /// The next record has more writes of the entry.
@@ -69,10 +69,10 @@ impl Record {
         for entry in Payload::decode(&self.payload)?.entries {
             written.is_everywhere |= entry.flags & FLUSHES != 0;
             for (name, _) in &entry.writes {
-                match names::home_of(name) {
-                    Home::Slot(slot) => written.slots.push(slot),
-                    Home::Everywhere => written.is_everywhere = true,
-                    Home::Group => {}
+                match names::owner_of(name) {
+                    Owner::Slot(slot) => written.slots.push(slot),
+                    Owner::Everywhere => written.is_everywhere = true,
+                    Owner::Group => {}
                 }
             }
         }

@@ -6,7 +6,7 @@ use crate::model::names::Name;
 
 /// What a leader remembers for eviction.
 #[derive(Default)]
-pub(crate) struct Uses {
+pub(crate) struct KeyUses {
     /// By the key's hash. Once `recent` is full or old, it replaces `older`.
     pub recent: BTreeMap<u64, Use>,
     pub older: BTreeMap<u64, Use>,
@@ -22,7 +22,7 @@ pub(crate) struct Use {
     pub revision: u64,
 }
 
-impl Uses {
+impl KeyUses {
     pub(crate) fn of(&self, hash: u64) -> Use {
         let aged = |old: &Use| Use {
             count: old.count / 2,

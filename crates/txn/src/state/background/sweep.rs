@@ -10,7 +10,7 @@ pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
 #[derive(Clone, Default)]
-pub(crate) struct Progress {
+pub(crate) struct SweepCursors {
     /// The index of expiries has nothing below this time and key.
     pub expiries_from: (u64, Bytes),
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
@@ -23,7 +23,7 @@ pub(crate) struct Progress {
     pub flushed_from: Name,
 }
 
-impl Progress {
+impl SweepCursors {
     pub(crate) fn on_note(&mut self, name: &Name) {
         self.notes_from = Some(self.notes_from.as_ref().map_or(name, |from| from.min(name)).clone());
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::model::context::Asker;
-use crate::model::slots::Slots;
+use crate::model::slots::SlotSet;
 use crate::protocol::turns::Rank;
 
 pub(crate) struct Claim {
@@ -27,7 +27,7 @@ pub(crate) struct Claims {
 impl Claims {
     /// The keys in these slots that are claimed by clients who go before this one. They must be earlier by their
     /// ranks too, or two clients could wait for each other.
-    pub(crate) fn ahead_of(&self, slots: &Slots, since_us: i64, rank: Rank) -> Vec<(u16, Bytes)> {
+    pub(crate) fn ahead_of(&self, slots: &SlotSet, since_us: i64, rank: Rank) -> Vec<(u16, Bytes)> {
         let is_ahead = |claim: &Claim| claim.asker.since_us < since_us && claim.rank < rank;
         let mut keys = Vec::new();
         for range in slots.ranges() {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::model::slots::{SLOTS, SlotRange, Slots};
-use crate::protocol::locks::{GroupNumber, Mode, PATIENCE_MS, PATIENCE_MS_MAX, TxnId, Wanted};
+use crate::model::slots::{SLOTS, SlotRange, SlotSet};
+use crate::protocol::locks::{GroupNumber, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockMode, LockRequest, TxnId};
 use crate::state::group::claims::{Claim, Claims};
 
 /// In `Locks::holders`.
@@ -19,8 +19,8 @@ pub(crate) struct Lock {
     pub ticket: u64,
     /// Of the request that got the ticket.
     pub round: u32,
-    pub mode: Mode,
-    pub slots: Slots,
+    pub mode: LockMode,
+    pub slots: SlotSet,
     /// The group's revision at the grant. The transaction's will be higher.
     pub floor: u64,
     /// When its coordinator was last heard, or was last asked after.
@@ -34,8 +34,8 @@ pub(crate) struct Lock {
 
 struct Waiting {
     txn: TxnId,
-    mode: Mode,
-    slots: Slots,
+    mode: LockMode,
+    slots: SlotSet,
     began_ms: i128,
     arrival: u64,
     until_ms: u64,
@@ -43,7 +43,7 @@ struct Waiting {
 }
 
 #[derive(Default)]
-pub(crate) struct Locks {
+pub(crate) struct LockTable {
     pub held: BTreeMap<TxnId, Lock>,
     waiting: Vec<Waiting>,
     /// The transactions that wait for elements, and are to get their locks back then.
@@ -64,18 +64,18 @@ pub(crate) struct Locks {
 pub(crate) struct Waiter {
     /// Of the lock that it has given back.
     pub ticket: u64,
-    pub wanted: Wanted,
+    pub wanted: LockRequest,
     /// By then its call has ended.
     pub until_ms: u64,
 }
 
 /// Locks end with their leader's term. A transaction with a wide one has to queue for many slots again then, mostly in
 /// all groups, and would never get through while one leader after another hands over.
-fn is_wide(mode: Mode, slots: &Slots) -> bool {
-    mode != Mode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
+fn is_wide(mode: LockMode, slots: &SlotSet) -> bool {
+    mode != LockMode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
 }
 
-impl Locks {
+impl LockTable {
     pub(crate) fn len(&self) -> usize {
         self.held.len() + self.waiting.len()
     }
@@ -87,41 +87,42 @@ impl Locks {
 
     /// True if a lock keeps others from using the slot so.
     #[inline]
-    pub(crate) fn bars(&self, slot: u16, mode: Mode) -> bool {
+    pub(crate) fn bars(&self, slot: u16, mode: LockMode) -> bool {
         let holders = self.holders.get(usize::from(slot)).copied().unwrap_or(0);
-        holders == WRITER || (holders > 0 && mode == Mode::Exclusive)
+        holders == WRITER || (holders > 0 && mode == LockMode::Exclusive)
     }
 
     /// The first slot from `first` on that can't be read, or `end`.
     pub(crate) fn first_barred(&self, first: u16, end: u16) -> u16 {
         let mut slots = if self.held.is_empty() { 0..0 } else { first..end };
-        slots.find(|slot| self.bars(*slot, Mode::Shared)).unwrap_or(end)
+        slots.find(|slot| self.bars(*slot, LockMode::Shared)).unwrap_or(end)
     }
 
     /// A slot that the request must wait for. It keeps its place until it is granted or withdrawn.
-    pub(crate) fn request(&mut self, wanted: &Wanted, node: u32, now_ms: u64) -> Option<u16> {
+    pub(crate) fn request(&mut self, wanted: &LockRequest, node: u32, now_ms: u64) -> Option<u16> {
         let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
-        let place = self.waiting.iter().position(|waiting| waiting.txn == txn);
+        let index = self.waiting.iter().position(|waiting| waiting.txn == txn);
         let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
-        let began_ms = place.map_or(began_ms, |place| self.waiting[place].began_ms);
-        let arrival = place.map_or(self.arrivals + 1, |place| self.waiting[place].arrival);
+        let began_ms = index.map_or(began_ms, |index| self.waiting[index].began_ms);
+        let arrival = index.map_or(self.arrivals + 1, |index| self.waiting[index].arrival);
         let obstacle = if self.is_draining && is_wide(mode, slots) {
             Some(slots.bounds().first)
-        } else if mode == Mode::Passing {
-            let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        } else if mode == LockMode::Passing {
+            let writers = self.held.values().filter(|lock| lock.mode == LockMode::Exclusive);
             let mut earlier = writers.filter(|lock| lock.arrival < arrival);
             earlier.find_map(|lock| lock.slots.first_shared(slots))
         } else {
-            let is_ahead =
-                |other: &&Waiting| (other.began_ms, other.arrival) < (began_ms, arrival) && other.mode != Mode::Passing;
+            let is_ahead = |other: &&Waiting| {
+                (other.began_ms, other.arrival) < (began_ms, arrival) && other.mode != LockMode::Passing
+            };
             let ahead = self.waiting.iter().filter(is_ahead);
-            let mut against = ahead.filter(|other| mode == Mode::Exclusive || other.mode == Mode::Exclusive);
+            let mut against = ahead.filter(|other| mode == LockMode::Exclusive || other.mode == LockMode::Exclusive);
             let barred = slots.iter().find(|slot| self.bars(*slot, mode));
             barred.or_else(|| against.find_map(|other| slots.first_shared(&other.slots)))
         };
-        if place.is_none() && self.len() >= LOCKS_MAX {
+        if index.is_none() && self.len() >= LOCKS_MAX {
             return Some(slots.bounds().first);
-        } else if place.is_none() && obstacle.is_some() {
+        } else if index.is_none() && obstacle.is_some() {
             self.arrivals = arrival;
             self.waiting.push(Waiting {
                 txn,
@@ -129,7 +130,7 @@ impl Locks {
                 slots: slots.clone(),
                 began_ms,
                 arrival,
-                until_ms: now_ms + PATIENCE_MS_MAX + PATIENCE_MS,
+                until_ms: now_ms + LOCK_TIMEOUT_MS_MAX + LOCK_TIMEOUT_MS,
                 node,
             });
         }
@@ -142,7 +143,7 @@ impl Locks {
         lock.arrival = self.arrivals;
         self.holders.resize(SLOTS.into(), 0);
         self.count(&lock, |holders| {
-            if lock.mode == Mode::Exclusive {
+            if lock.mode == LockMode::Exclusive {
                 WRITER
             } else {
                 holders + 1
@@ -163,8 +164,8 @@ impl Locks {
                 }
             });
             self.wake(&lock.slots, signals);
-        } else if let Some(place) = self.waiting.iter().position(|waiting| waiting.txn == txn) {
-            let slots = self.waiting.remove(place).slots;
+        } else if let Some(index) = self.waiting.iter().position(|waiting| waiting.txn == txn) {
+            let slots = self.waiting.remove(index).slots;
             self.wake(&slots, signals);
         }
     }
@@ -191,24 +192,24 @@ impl Locks {
 
     /// No transaction that holds a lock will have a revision up to this one.
     pub(crate) fn floor(&self) -> u64 {
-        let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        let writers = self.held.values().filter(|lock| lock.mode == LockMode::Exclusive);
         writers.map(|lock| lock.floor).min().unwrap_or(u64::MAX)
     }
 
     /// True if a writer has held all of `slots` since before this revision.
     pub(crate) fn has_writer_below(&self, slots: SlotRange, revision: u64) -> bool {
-        let mut writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        let mut writers = self.held.values().filter(|lock| lock.mode == LockMode::Exclusive);
         writers.any(|lock| lock.floor < revision && lock.slots.ranges() == [slots])
     }
 
     fn count(&mut self, lock: &Lock, change: impl Fn(u16) -> u16) {
-        for range in lock.slots.ranges().iter().filter(|_| lock.mode != Mode::Passing) {
+        for range in lock.slots.ranges().iter().filter(|_| lock.mode != LockMode::Passing) {
             let holders = &mut self.holders[range.indexes()];
             holders.iter_mut().for_each(|holders| *holders = change(*holders));
         }
     }
 
-    fn wake(&mut self, slots: &Slots, signals: &mut Vec<Bytes>) {
+    fn wake(&mut self, slots: &SlotSet, signals: &mut Vec<Bytes>) {
         let freed = self.awaited.extract_if(.., |slot| slots.around(*slot).is_some());
         signals.extend(freed.map(signal));
     }
@@ -222,10 +223,10 @@ fn signal(slot: u16) -> Bytes {
 mod tests {
     use super::*;
 
-    fn wanted(txn: TxnId, age_ms: u64) -> Wanted {
-        Wanted {
+    fn wanted(txn: TxnId, age_ms: u64) -> LockRequest {
+        LockRequest {
             txn,
-            mode: Mode::Exclusive,
+            mode: LockMode::Exclusive,
             slots: [7].into_iter().collect(),
             age_ms,
             round: 0,
@@ -234,11 +235,11 @@ mod tests {
 
     #[test]
     fn a_leader_that_drains_grants_single_slots_but_no_range() {
-        let mut locks = Locks {
+        let mut locks = LockTable {
             is_draining: true,
-            ..Locks::default()
+            ..LockTable::default()
         };
-        let wide = Wanted {
+        let wide = LockRequest {
             slots: (3..6).collect(),
             ..wanted(2, 0)
         };
@@ -250,11 +251,11 @@ mod tests {
 
     #[test]
     fn a_transaction_that_begins_again_goes_before_younger_ones() {
-        let mut locks = Locks::default();
+        let mut locks = LockTable::default();
         let lock = Lock {
             ticket: 0,
             round: 0,
-            mode: Mode::Exclusive,
+            mode: LockMode::Exclusive,
             slots: wanted(1, 0).slots,
             floor: 0,
             heard_ms: 0,

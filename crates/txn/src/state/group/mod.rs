@@ -10,36 +10,36 @@ pub(crate) mod recovery_action;
 
 use crate::model::names::Name;
 use crate::model::slots::SlotRange;
-use crate::protocol::locks::Mode;
-use crate::state::group::locks::Locks;
-use crate::state::group::outgoing_copy::Copy;
-use crate::state::group::prepared::Ledger;
-use crate::state::group::record::Stored;
-use crate::state::group::recovery_action::Errand;
+use crate::protocol::locks::LockMode;
+use crate::state::group::locks::LockTable;
+use crate::state::group::outgoing_copy::OutgoingCopy;
+use crate::state::group::prepared::PreparedTransactions;
+use crate::state::group::record::GroupRecord;
+use crate::state::group::recovery_action::RecoveryAction;
 
 #[derive(Default)]
 pub(crate) struct Group {
-    pub stored: Stored,
-    pub locks: Locks,
-    pub ledger: Ledger,
-    pub errands: Vec<Errand>,
+    pub stored: GroupRecord,
+    pub locks: LockTable,
+    pub prepared_txns: PreparedTransactions,
+    pub recovery_actions: Vec<RecoveryAction>,
     /// See [`Tx::set_behind`].
     pub is_behind: bool,
     /// See [`Database::set_replicated`](crate::database::Database::set_replicated).
     pub is_replicated: bool,
     /// The slots that it copies to a new group.
-    pub copy: Option<Copy>,
+    pub copy: Option<OutgoingCopy>,
     pub rebuild: Rebuild,
     pub lowest_timed_key: Option<Name>,
     /// No leftover lies below this name.
-    pub leftovers_from: Name,
+    pub orphaned_from: Name,
     /// While it has leftovers: their size, if this leader knows it.
-    pub leftovers: Option<Leftovers>,
+    pub orphaned_range: Option<OrphanedRange>,
 }
 
 /// The size of the records that are yet to be deleted, of slots that have left.
 #[derive(Clone, Copy)]
-pub(crate) struct Leftovers {
+pub(crate) struct OrphanedRange {
     pub bytes: u64,
     /// How many flushes the group has had. After the next one the records count no longer.
     pub flushes: u64,
@@ -65,9 +65,9 @@ impl Group {
     }
 
     /// The sweep is to go through all records, and delete those of slots that the group neither has nor keeps.
-    pub(crate) fn begin_deleting(&mut self, leftovers: Option<Leftovers>) {
-        self.leftovers = leftovers;
-        (self.stored.has_leftovers, self.leftovers_from) = (true, Name::new());
+    pub(crate) fn begin_deleting(&mut self, orphaned_range: Option<OrphanedRange>) {
+        self.orphaned_range = orphaned_range;
+        (self.stored.has_orphaned_range, self.orphaned_from) = (true, Name::new());
     }
 
     /// True if it is its bucket's only group, and no transaction or split has a lock there.
@@ -78,10 +78,14 @@ impl Group {
     /// True if a writer may have locked all its slots.
     pub(crate) fn is_all_locked(&self) -> bool {
         let ends = [self.slots().first, self.slots().end.saturating_sub(1)];
-        ends.iter().all(|slot| self.locks.bars(*slot, Mode::Shared))
+        ends.iter().all(|slot| self.locks.bars(*slot, LockMode::Shared))
     }
 
-    pub(crate) fn keeps(&self, slot: u16) -> bool {
-        self.stored.recovery.kept.iter().any(|kept| kept.slots.contains(slot))
+    pub(crate) fn retains(&self, slot: u16) -> bool {
+        self.stored
+            .recovery
+            .retained
+            .iter()
+            .any(|retained| retained.slots.contains(slot))
     }
 }

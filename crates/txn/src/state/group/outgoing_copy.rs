@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::context::Moment;
-use crate::model::copy_progress::Progress;
+use crate::model::context::JobContext;
+use crate::model::copy_progress::CopyProgress;
 use crate::model::names::Name;
 use crate::model::script_records;
 use crate::model::slots::SlotRange;
@@ -17,7 +17,7 @@ const RECORD_BYTES: usize = 1 << 10;
 /// The most records of a piece that are read for the first time, and the most that were written after their copy.
 const NEW_MAX: usize = 8_000;
 
-pub(crate) struct Copy {
+pub(crate) struct OutgoingCopy {
     pub attempt: u64,
     pub slots: SlotRange,
     pub flushes: u64,
@@ -28,19 +28,19 @@ pub(crate) struct Copy {
     pub recent_writes: usize,
     /// The size of the records below `next`.
     pub bytes: u64,
-    pub progress: Progress,
+    pub progress: CopyProgress,
     /// The last piece and its number, for a call that is repeated.
     pub last: (u64, Piece),
 }
 
-impl Copy {
+impl OutgoingCopy {
     /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
     /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
     /// of a fixed size.
-    pub(crate) fn take_records_wanted(&mut self, moment: &Moment) -> usize {
+    pub(crate) fn take_records_wanted(&mut self, context: &JobContext) -> usize {
         let last = &self.last.1.writes;
         let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
-        let bearable = moment.background_records_max.map_or(usize::MAX, |records| {
+        let bearable = context.background_records_max.map_or(usize::MAX, |records| {
             records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
         });
         let page = bearable.clamp(1, PAGE_RECORDS as usize);

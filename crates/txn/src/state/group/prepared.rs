@@ -8,20 +8,20 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::codec::{decode, encode};
-use crate::model::slots::Slots;
+use crate::model::slots::SlotSet;
 use crate::protocol::effects::Effects;
-use crate::protocol::locks::{GroupNumber, Held, TxnId};
-use crate::state::group::recovery_action::Errand;
+use crate::protocol::locks::{GroupNumber, LockHandle, TxnId};
+use crate::state::group::recovery_action::RecoveryAction;
 
 /// A group looks after a transaction that has been in its ledger for so long, in milliseconds, and again as often.
-pub(crate) const ASK_MS: u64 = 500;
+pub(crate) const RECOVERY_DELAY_MS: u64 = 500;
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Entry {
+pub(crate) enum TxnRecord {
     Prepared {
-        held: Held,
-        home: GroupNumber,
-        slots: Slots,
+        held: LockHandle,
+        primary: GroupNumber,
+        slots: SlotSet,
         floor: u64,
         effects: Effects,
     },
@@ -39,7 +39,7 @@ pub(crate) struct Decision {
 }
 
 #[derive(Default)]
-pub(crate) struct Ledger {
+pub(crate) struct PreparedTransactions {
     pub decisions: BTreeMap<TxnId, Decision>,
     /// No entry has one of these indexes, nor any from `end` on.
     pub free: BTreeSet<u32>,
@@ -48,20 +48,20 @@ pub(crate) struct Ledger {
     large: BTreeSet<u32>,
 }
 
-impl Entry {
+impl TxnRecord {
     pub(crate) fn encode(&self) -> Bytes {
         encode(self)
     }
 
     pub(crate) fn decode(record: &[u8]) -> Option<Self> {
         decode(record).filter(|entry| match entry {
-            Self::Prepared { slots, effects, .. } => slots.is_sound() && effects.is_sound(),
+            Self::Prepared { slots, effects, .. } => slots.is_valid() && effects.is_valid(),
             Self::Decided { .. } => true,
         })
     }
 }
 
-impl Ledger {
+impl PreparedTransactions {
     pub(crate) fn take_index(&mut self) -> u32 {
         self.free.pop_first().unwrap_or_else(|| {
             self.end += 1;
@@ -85,12 +85,13 @@ impl Ledger {
     }
 
     /// The decisions that their coordinators should have seen through by now.
-    pub(crate) fn untold(&mut self, now_ms: u64) -> impl Iterator<Item = Errand> {
-        let old = (self.decisions.iter_mut()).filter(move |(_, decision)| decision.told_ms + ASK_MS <= now_ms);
+    pub(crate) fn overdue_decisions(&mut self, now_ms: u64) -> impl Iterator<Item = RecoveryAction> {
+        let old =
+            (self.decisions.iter_mut()).filter(move |(_, decision)| decision.told_ms + RECOVERY_DELAY_MS <= now_ms);
         old.map(move |(&txn, decision)| {
             decision.told_ms = now_ms;
             let others = decision.others.clone();
-            Errand::Tell { txn, others }
+            RecoveryAction::Tell { txn, others }
         })
     }
 }

@@ -7,7 +7,7 @@ use crate::model::codec::{decode, encode};
 use crate::model::names;
 use crate::model::slots::SlotRange;
 use crate::protocol::fork::Fork;
-use crate::protocol::split::Handover;
+use crate::protocol::split::SplitHandover;
 
 const VERSION: u8 = 1;
 /// A record of this version goes on with a [`Recovery`].
@@ -17,35 +17,35 @@ pub(crate) const UNALIGNED: u64 = u64::MAX;
 
 /// The record [`names::GROUP`], after its version.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct GroupRecord {
     /// Empty in a new group.
     pub slots: SlotRange,
     /// In a new group: the attempt at its split whose records it has.
     pub attempt: u64,
     /// Its last split, for a new group that has yet to hear of it.
-    pub handover: Option<Handover>,
+    pub handover: Option<SplitHandover>,
     /// It has records to delete, of slots that have left.
-    pub has_leftovers: bool,
+    pub has_orphaned_range: bool,
     /// How many of the root's keys are such, and after how many flushes that was so.
-    pub left_keys: (u64, u64),
+    pub orphaned_keys: (u64, u64),
     /// The lowest revision of its last rescue, once the groups have been reconciled after that.
     pub aligned_min: u64,
     #[serde(skip)]
-    pub recovery: Recovery,
+    pub recovery: SplitRecovery,
 }
 
 /// What lets a split outlast a rescue. It stays empty until all members can read it.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Recovery {
+pub(crate) struct SplitRecovery {
     /// Their slots don't overlap.
-    pub kept: Vec<Kept>,
+    pub retained: Vec<RetainedCopy>,
     /// In a new group: the lowest revision of its last rescue when `attempt` began.
     pub cleared_min: u64,
 }
 
 /// The records that one split has copied.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct RetainedCopy {
     pub slots: SlotRange,
     pub fork: Fork,
     /// How many flushes the group has had by then. The next one deletes the keys.
@@ -55,10 +55,10 @@ pub(crate) struct Kept {
     pub bytes: u64,
 }
 
-impl Stored {
+impl GroupRecord {
     /// It is written in the oldest version that holds it.
     pub(crate) fn encode(&self) -> Bytes {
-        if self.recovery == Recovery::default() {
+        if self.recovery == SplitRecovery::default() {
             encode(&(VERSION, self))
         } else {
             encode(&(VERSION_WITH_RECOVERY, self, &self.recovery))
@@ -78,7 +78,7 @@ impl Stored {
 
 /// The slots that a replica has, if this is its group's record.
 pub fn slots_in(name: &[u8], record: &[u8]) -> Option<SlotRange> {
-    (name == names::GROUP).then(|| Some(Stored::decode(record)?.slots))?
+    (name == names::GROUP).then(|| Some(GroupRecord::decode(record)?.slots))?
 }
 
 #[cfg(test)]
@@ -87,24 +87,24 @@ mod tests {
 
     #[test]
     fn the_record_of_a_group_has_these_bytes_for_ever() {
-        let mut stored = Stored {
+        let mut stored = GroupRecord {
             slots: SlotRange { first: 1, end: 2 },
             attempt: 3,
-            left_keys: (4, 5),
+            orphaned_keys: (4, 5),
             aligned_min: 6,
-            ..Stored::default()
+            ..GroupRecord::default()
         };
         assert_eq!(stored.encode(), [1, 1, 2, 3, 0, 0, 4, 5, 6][..]);
-        let kept = Kept {
+        let retained = RetainedCopy {
             slots: SlotRange { first: 2, end: 7 },
             fork: decode::<Fork>(&[1, 2, 8, 9]).unwrap(),
             flushes: 10,
             keys: 11,
             bytes: 12,
         };
-        (stored.recovery.kept, stored.recovery.cleared_min) = (vec![kept], 13);
+        (stored.recovery.retained, stored.recovery.cleared_min) = (vec![retained], 13);
         let bytes = [2, 1, 2, 3, 0, 0, 4, 5, 6, 1, 2, 7, 1, 2, 8, 9, 10, 11, 12, 13];
         assert_eq!(stored.encode(), bytes[..]);
-        assert_eq!(Stored::decode(&bytes).unwrap().encode(), bytes[..]);
+        assert_eq!(GroupRecord::decode(&bytes).unwrap().encode(), bytes[..]);
     }
 }

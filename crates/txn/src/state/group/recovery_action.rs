@@ -3,7 +3,7 @@
 use crate::protocol::locks::{GroupNumber, TxnId};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Errand {
+pub enum RecoveryAction {
     /// The group is prepared, and its home knows the outcome.
     Ask { txn: TxnId, home: GroupNumber },
     /// The group has decided, and the others may not have heard.

@@ -4,7 +4,7 @@ use crate::model::feed::records::Position;
 
 /// The records of the running job.
 #[derive(Default)]
-pub(crate) struct Fed {
+pub(crate) struct FeedBuffer {
     /// The job's writes count twice.
     pub is_on: bool,
     /// Of the entries so far.
@@ -17,7 +17,7 @@ pub(crate) struct Fed {
     pub open: Vec<u8>,
 }
 
-impl Fed {
+impl FeedBuffer {
     pub(crate) fn end_record(&mut self) {
         let revision = self.revision;
         let position = match self.full.last() {

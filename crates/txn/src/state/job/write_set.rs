@@ -11,13 +11,13 @@ use crate::model::limits::ITEM_BYTES;
 use crate::model::names::Name;
 use crate::model::redirect::Obstacle;
 use crate::model::root::Root;
-use crate::state::job::feed_buffer::Fed;
+use crate::state::job::feed_buffer::FeedBuffer;
 use crate::state::job::last_page::LastPage;
 use crate::state::job::writes::{Mark, Writes};
 
 /// What the running job has done so far.
 #[derive(Default)]
-pub(crate) struct Draft {
+pub(crate) struct WriteSet {
     pub writes: Writes,
     pub replies: Vec<u8>,
     /// The caller's limit.
@@ -27,7 +27,7 @@ pub(crate) struct Draft {
     /// The weight of `signals` and `published`.
     pub told_bytes: usize,
     pub events: Vec<KeyEvent>,
-    pub fed: Fed,
+    pub feed_buffer: FeedBuffer,
     pub deleted: Deleted,
     /// In a bucket with a size: the lengths of the records that it has found.
     pub lengths: BTreeMap<Name, usize>,
@@ -95,10 +95,10 @@ impl Traces {
     }
 }
 
-impl Draft {
+impl WriteSet {
     #[inline]
     pub(crate) fn written_bytes(&self) -> usize {
-        (self.writes.bytes() << u8::from(self.fed.is_on)) + self.fed.bytes + self.told_bytes
+        (self.writes.bytes() << u8::from(self.feed_buffer.is_on)) + self.feed_buffer.bytes + self.told_bytes
     }
 
     pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {
