@@ -14,6 +14,7 @@ use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
 use crate::model::names::{self, Name};
 use crate::model::size_limit::Eviction;
 use crate::model::slots::SLOTS;
+use crate::state::background::sweep::ExpiryCursor;
 use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
@@ -23,9 +24,20 @@ const SAMPLES_PER_KEY: u64 = 5;
 const SAMPLE_KEYS_MIN: u64 = 16;
 const SAMPLE_KEYS_MAX: u64 = 500;
 /// The work and the written bytes that a writer spends on the sweep of trims, before it evicts a collection instead.
-const SWEEP_BUDGET: (usize, usize) = (5 * PIPELINE_WORK, 2 * PIPELINE_BYTES);
+const SWEEP_BUDGET: Budget = Budget {
+    work: 5 * PIPELINE_WORK,
+    written_bytes: 2 * PIPELINE_BYTES,
+};
 /// The same with that eviction. The writer's own command may need the rest of a job's limit on writes.
-const CATCH_UP_BUDGET: (usize, usize) = (7 * PIPELINE_WORK, 3 * PIPELINE_BYTES);
+const CATCH_UP_BUDGET: Budget = Budget {
+    work: 7 * PIPELINE_WORK,
+    written_bytes: 3 * PIPELINE_BYTES,
+};
+
+struct Budget {
+    work: usize,
+    written_bytes: usize,
+}
 
 /// The keys that may go next, the least wanted first.
 #[derive(Default)]
@@ -128,9 +140,9 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
 /// Keeps a writer from outrunning the sweep of trims. It sweeps for longer than a job usually may. If that frees too
 /// little, it evicts collections, and deletes their elements ahead of what was trimmed.
 async fn catch_up(tx: &Tx) -> bool {
-    let has_spent = |(work, bytes): (usize, usize)| {
+    let has_spent = |budget: Budget| {
         let write_set = &tx.state().write_set;
-        write_set.work >= work || write_set.written_bytes() >= bytes
+        write_set.work >= budget.work || write_set.written_bytes() >= budget.written_bytes
     };
     while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
         tx.settle();
@@ -237,7 +249,7 @@ async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
     let generation = tx.state().root.generation();
     let from = tx.state().sweep.expiries_from.clone();
     let (start, end) = (
-        names::expiry(generation, from.0, &from.1),
+        names::expiry(generation, from.at_ms, &from.key),
         names::expiry(generation, u64::MAX, &[]),
     );
     let (mut walk, mut victims) = (Walk::new(start, end, count as u32), Victims::default());
@@ -253,7 +265,10 @@ async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
         let key = name.slice_ref(key);
         if taken == 0 && !victims.are_more_to_come && tx.state().write_set.expired.is_empty() {
             // The next look need not pass over the names that evictions have deleted, or whose slots have left.
-            tx.state().sweep.expiries_from = (at_ms, key.clone());
+            tx.state().sweep.expiries_from = ExpiryCursor {
+                at_ms,
+                key: key.clone(),
+            };
         }
         if !tx.may_clean(&name) {
             passed += 1;

@@ -25,7 +25,7 @@ use crate::model::transfer::{are_shipped, is_shipped};
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::LockMode;
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::state::held_locks::HeldLocks;
+use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// The pause before a group is asked again, in milliseconds.
 const AGAIN_MS: u64 = 5;
@@ -118,7 +118,7 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         return Ok(None);
     };
     let (root, wall_ms) = (locks.root(0), locks.wall_ms);
-    let lowest = locks.grants.iter().map(|(_, grant)| grant.revision).min();
+    let lowest = locks.grants.iter().map(|granted| granted.grant.revision).min();
     let mark = Mark {
         revision: lowest
             .filter(|_| active(Mutant::MarkWithoutLocks))
@@ -129,7 +129,7 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     };
     encoded(|out| {
         mark.encode(out);
-        for (_, grant) in &locks.grants {
+        for GroupGrant { grant, .. } in &locks.grants {
             put_number(out, grant.slots.bounds().first.into());
             put_number(out, grant.time_ms);
         }

@@ -19,7 +19,7 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::effects::{Effects, RECONCILED};
 use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request, SHARED_PAGE_BYTES_MAX};
-use crate::state::held_locks::HeldLocks;
+use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// After so many failures in a row the errand ends, and the group has it again.
 const FAILURES_MAX: usize = 20;
@@ -61,7 +61,8 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
             return coordinator.release(&locks);
         }
         // Another rescue may have lost the pages so far, and a new group may never have had them.
-        let eras = Vec::from_iter((locks.grants.iter()).map(|(group, grant)| (*group, grant.revision_min)));
+        let eras =
+            Vec::from_iter((locks.grants.iter()).map(|GroupGrant { group, grant }| (*group, grant.revision_min)));
         if eras != last_eras {
             (from, last_eras) = (Name::new(), eras);
         }
@@ -90,7 +91,7 @@ async fn read_page(
     let (link, count) = (coordinator.link.clone(), locks.grants.len());
     let bytes = (PAGES_BYTES_MAX / count).min(SHARED_PAGE_BYTES_MAX);
     let ask = |index| {
-        let ((group, held), from) = (locks.held(index), from.clone());
+        let (group, held, from) = (locks.group(index), locks.handle(index), from.clone());
         link.send(group, &Request::Shared { held, from, bytes }, 0, TIMEOUT_MS)
     };
     let numbers = Vec::from_iter((0..count).map(ask));
@@ -99,7 +100,7 @@ async fn read_page(
     }
     let replies = link.answers(numbers);
     let (mut all, mut ends) = (Vec::new(), Vec::new());
-    for (reply, (_, grant)) in replies.await.into_iter().zip(&locks.grants) {
+    for (reply, GroupGrant { grant, .. }) in replies.await.into_iter().zip(&locks.grants) {
         let Some(Reply::Shared(stamp, page)) = reply else {
             return None;
         };

@@ -203,19 +203,20 @@ impl Link {
 
     /// Makes a call, and answers its number.
     pub(crate) fn send(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
-        self.begin_call(group, request, (wait_ms, timeout_ms), false)
+        self.begin_call(group, request, wait_ms, timeout_ms, false)
     }
 
     /// The same for an [optional](Outgoing::is_optional) call.
     pub(crate) fn send_optional(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
-        self.begin_call(group, request, (wait_ms, timeout_ms), true)
+        self.begin_call(group, request, wait_ms, timeout_ms, true)
     }
 
     fn begin_call(
         &self,
         group: GroupNumber,
         request: &Request,
-        (wait_ms, timeout_ms): (u64, u64),
+        wait_ms: u64,
+        timeout_ms: u64,
         is_optional: bool,
     ) -> u32 {
         let state = &mut *self.state();

@@ -38,7 +38,8 @@ impl State {
     /// runs through. Adds the signals of those who may go on.
     pub(crate) fn keep_turn(
         &mut self,
-        (call, job): (CallId, &Job),
+        call: CallId,
+        job: &Job,
         ending: &Ending,
         languages: &Languages,
         signals: &mut Vec<Bytes>,

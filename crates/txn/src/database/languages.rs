@@ -22,12 +22,21 @@ use crate::tx::{TrimSweeper, Tx};
 
 /// The languages of a node.
 #[derive(Clone, Default)]
-pub struct Languages(Vec<(LanguageId, Rc<dyn DynLanguage>)>);
+pub struct Languages(Vec<Registered>);
+
+#[derive(Clone)]
+struct Registered {
+    id: LanguageId,
+    language: Rc<dyn DynLanguage>,
+}
 
 impl Languages {
     pub fn with<L: Language>(mut self, language: L) -> Self {
         assert!(self.find(L::ID).is_none(), "each language has an id of its own");
-        self.0.push((L::ID, Rc::new(language)));
+        self.0.push(Registered {
+            id: L::ID,
+            language: Rc::new(language),
+        });
         self
     }
 
@@ -56,12 +65,12 @@ impl Languages {
 
     /// The languages of a group, whose records only one of them understands.
     pub fn only(&self, id: LanguageId) -> Self {
-        Self(self.0.iter().filter(|known| known.0 == id).cloned().collect())
+        Self(self.0.iter().filter(|known| known.id == id).cloned().collect())
     }
 
     pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {
         let mut is_more = false;
-        for (_, language) in &self.0 {
+        for Registered { language, .. } in &self.0 {
             tx.settle();
             is_more |= language.clone().sweep(tx.clone()).await;
         }
@@ -71,21 +80,24 @@ impl Languages {
     pub(crate) fn trim_sweepers(&self) -> Vec<Rc<dyn TrimSweeper>> {
         self.0
             .iter()
-            .map(|known| known.1.clone() as Rc<dyn TrimSweeper>)
+            .map(|known| known.language.clone() as Rc<dyn TrimSweeper>)
             .collect()
     }
 
     pub(crate) fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
-        let wakes = self.0.iter().map(|known| known.1.on_writes(tx, writes, are_adopted));
+        let wakes = self
+            .0
+            .iter()
+            .map(|known| known.language.on_writes(tx, writes, are_adopted));
         wakes.filter(|wakes| *wakes).count() > 0
     }
 
     pub(crate) fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
-        self.0.iter().for_each(|known| known.1.on_rescue(shared, id));
+        self.0.iter().for_each(|known| known.language.on_rescue(shared, id));
     }
 
     pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
-        self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
+        self.0.iter().find(|known| known.id == id).map(|known| &known.language)
     }
 }
 
@@ -93,7 +105,7 @@ impl fmt::Debug for Languages {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
             .debug_list()
-            .entries(self.0.iter().map(|known| known.0))
+            .entries(self.0.iter().map(|known| known.id))
             .finish()
     }
 }

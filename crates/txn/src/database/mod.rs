@@ -43,11 +43,17 @@ pub struct Database {
     pub(crate) tx: Rc<Tx>,
     running: Option<Coroutine>,
     /// The running call and its language; `None` for the expiry sweep.
-    call: Option<(CallId, LanguageId)>,
+    call: Option<RunningCall>,
     /// The running job, if it is a client's that blocks to take an element.
     blocking: Option<Job>,
     /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
     numbers: BTreeMap<(u64, u32), u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RunningCall {
+    id: CallId,
+    language: LanguageId,
 }
 
 impl Database {
@@ -74,7 +80,11 @@ impl Database {
             .find(job.language())
             .expect("a node makes and takes jobs only in its languages");
         let coroutine = language.clone().begin(self.tx.clone(), call, job.clone());
-        self.start(Some((call, job.language())), context, coroutine);
+        let running = RunningCall {
+            id: call,
+            language: job.language(),
+        };
+        self.start(Some(running), context, coroutine);
         let is_blocking = context.asker.blocking != Blocking::No && job.may_write() && job.language() != GROUP_LANGUAGE;
         self.blocking = is_blocking.then(|| job.clone());
         let write_set = &mut self.tx.state().write_set;
@@ -163,7 +173,7 @@ impl Database {
         language.map(|language| language.later_keys(job)).unwrap_or_default()
     }
 
-    fn start(&mut self, call: Option<(CallId, LanguageId)>, context: JobContext, coroutine: Coroutine) {
+    fn start(&mut self, call: Option<RunningCall>, context: JobContext, coroutine: Coroutine) {
         assert!(self.running.is_none(), "one job runs at a time");
         (self.call, self.running) = (call, Some(coroutine));
         self.tx.state().context = context;
@@ -172,7 +182,7 @@ impl Database {
     fn refuse(&self, error: Error) {
         let mut state = self.tx.state();
         state.abort();
-        let language = self.call.and_then(|(_, language)| self.languages.find(language));
+        let language = self.call.and_then(|call| self.languages.find(call.language));
         if let Some(language) = language.filter(|_| !matches!(error, Error::OverReplyLimit | Error::OutOfReach)) {
             language.refuse(error, &mut state.write_set.replies);
         }
@@ -216,7 +226,8 @@ impl Database {
             (None, Some(_)) if !write_set.is_new => Ending::Stale,
             (None, Some(_)) if let Some(Obstacle::Locked(slot)) = obstacle => Ending::Blocked(state.await_slot(slot)),
             (None, Some(_)) if is_timed_out && state.context.may_wait => Ending::Waits(write_set.waits),
-            (None, Some((CallId { caller, lane, number }, _))) => {
+            (None, Some(call)) => {
+                let CallId { caller, lane, number } = call.id;
                 let (kind, replies) = match obstacle {
                     Some(Obstacle::Needs(need)) => {
                         let end = state.scope.group().map_or(0, |group| group.slots().end);
@@ -242,10 +253,10 @@ impl Database {
                 answer.ending()
             }
         };
-        if let Some(((call, _), job)) = self.call.zip(self.blocking.take()) {
-            state.keep_turn((call, &job), &ending, &self.languages, &mut signals);
+        if let Some((call, job)) = self.call.zip(self.blocking.take()) {
+            state.keep_turn(call.id, &job, &ending, &self.languages, &mut signals);
         }
-        let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
+        let are_adopted = self.call.is_some_and(|call| call.language == GROUP_LANGUAGE);
         // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
         let has_untold = are_adopted && !write_set.events.is_empty();
         if has_untold {

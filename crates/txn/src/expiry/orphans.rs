@@ -45,12 +45,10 @@ pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
     let Some(note) = record.as_ref().and_then(Note::decode).filter(|note| note.id.is_some()) else {
         return true;
     };
-    let page = tx.scan(note.rest(PAGE_RECORDS_MAX)).await;
-    delete_orphans(tx, page.records);
+    let mut records_left = PAGE_RECORDS_MAX;
     // A finished note stays for the sweep, which keeps count of them.
-    if let Some(from) = page.next {
+    if follow_note(tx, &name, note, &mut records_left).await {
         tx.state().trims.on_note_of_key(&name);
-        tx.put(name, Note { from, ..note }.encode());
     }
     true
 }
@@ -70,13 +68,11 @@ pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
                 records_left = 0;
             }
         } else if let Some(note) = Note::decode(&record) {
-            let page = tx.scan(note.rest(records_left)).await;
-            records_left -= page.records.len() as u32;
-            delete_orphans(tx, page.records);
-            if let Some(from) = page.next {
-                return tx.put(name, Note { from, ..note }.encode());
+            let is_of_flush = note.id.is_none();
+            if follow_note(tx, &name, note, &mut records_left).await {
+                return;
             }
-            tx.state().root.flushes_swept += u64::from(note.id.is_none());
+            tx.state().root.flushes_swept += u64::from(is_of_flush);
         }
         tx.delete(name);
         tx.state().root.notes_swept += 1;
@@ -106,19 +102,26 @@ pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims
             }
             continue;
         }
-        if let Some(note) = Note::decode(&record) {
-            let page = tx.scan(note.rest(records_left)).await;
-            records_left -= page.records.len() as u32;
-            delete_orphans(tx, page.records);
-            if let Some(from) = page.next {
-                tx.put(name, Note { from, ..note }.encode());
-                return true;
-            }
+        if let Some(note) = Note::decode(&record)
+            && follow_note(tx, &name, note, &mut records_left).await
+        {
+            return true;
         }
         delete_slotted_note(tx, name);
     }
     *from = notes.next;
     from.is_some()
+}
+
+/// Deletes a page of the records that a note points to, and subtracts them from the budget `records_left`. True if
+/// more remain: the note then says where to continue.
+async fn follow_note(tx: &Tx, name: &Name, note: Note, records_left: &mut u32) -> bool {
+    let page = tx.scan(note.rest(*records_left)).await;
+    *records_left -= page.records.len() as u32;
+    delete_orphans(tx, page.records);
+    let Some(from) = page.next else { return false };
+    tx.put(name.clone(), Note { from, ..note }.encode());
+    true
 }
 
 fn delete_slotted_note(tx: &Tx, name: Name) {

@@ -10,7 +10,7 @@ use crate::model::names::{self, Name};
 use crate::model::notes::rest_under;
 use crate::model::page::Range;
 use crate::state::background::backlog::TimeIndex;
-use crate::state::background::sweep::EXPIRIES_PER_PIECE;
+use crate::state::background::sweep::{EXPIRIES_PER_PIECE, ExpiryCursor};
 use crate::tx::Tx;
 
 /// A bucket in which nothing expires reads the index of expiries this often.
@@ -24,13 +24,13 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     let mut cursors = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
     let (mut is_more, mut expired) = (false, 0);
-    if may_expire && cursors.expiries_from.0 < now_ms {
+    if may_expire && cursors.expiries_from.at_ms < now_ms {
         let next = expire_keys(tx, &cursors.expiries_from, now_ms, keys_max, &mut expired).await;
         // It stands still at a locked key.
-        is_more = next.0 < now_ms && (next != cursors.expiries_from || !tx.is_split());
+        is_more = next.at_ms < now_ms && (next != cursors.expiries_from || !tx.is_split());
         cursors.expiries_from = next;
     }
-    let lag_ms = now_ms.saturating_sub(cursors.expiries_from.0);
+    let lag_ms = now_ms.saturating_sub(cursors.expiries_from.at_ms);
     tx.note_swept(TimeIndex::Keys, expired, (may_expire && lag_ms > 0).then_some(lag_ms));
     let trims_work = tx.state().trims.take_work();
     if tx.is_split() {
@@ -59,22 +59,25 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
 }
 
 /// Answers where to go on, and counts the keys in `expired`.
-async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32, expired: &mut u64) -> (u64, Bytes) {
+async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32, expired: &mut u64) -> ExpiryCursor {
     let generation = tx.state().root.generation();
     // Renewed ttls leave deleted names in the future, so the scan does not look far ahead.
     let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
     let (start, end) = (
-        names::expiry(generation, from.0, &from.1),
+        names::expiry(generation, from.at_ms, &from.key),
         names::expiry(generation, end_ms, &[]),
     );
     let page = tx.scan(Range::forwards(start, end, records_max)).await;
     for (name, _) in page.records {
         match names::split_expiry(&name) {
-            Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
+            Some((at_ms, _)) if at_ms >= now_ms => return ExpiryCursor::at(at_ms),
             Some(_) if tx.has_left(&name) => continue,
             Some((at_ms, key)) if !tx.may_clean(&name) => {
                 tx.note_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
-                return (at_ms, Bytes::copy_from_slice(key));
+                return ExpiryCursor {
+                    at_ms,
+                    key: Bytes::copy_from_slice(key),
+                };
             }
             // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
             Some((_, key)) => drop(tx.head(key).await),
@@ -84,9 +87,12 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
         *expired += 1;
     }
     match page.next.as_deref().map(names::split_expiry) {
-        Some(Some((at_ms, key))) => (at_ms, Bytes::copy_from_slice(key)),
+        Some(Some((at_ms, key))) => ExpiryCursor {
+            at_ms,
+            key: Bytes::copy_from_slice(key),
+        },
         Some(None) => from.clone(),
-        None => (end_ms, Bytes::new()),
+        None => ExpiryCursor::at(end_ms),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::mutants::{Mutant, active};
 use crate::state::background::backlog::TimeIndex;
+use crate::state::background::sweep::FeedTrimCursor;
 use crate::tx::Tx;
 
 /// The longest rest of the sweep once it has been through all topics, in milliseconds.
@@ -22,7 +23,10 @@ const REST_MS_MAX: u64 = 60_000;
 pub(crate) async fn trim(tx: &Tx) -> bool {
     let now_ms = tx.context().time_ms;
     let feed = tx.state().root.feed;
-    let (from, rested_from_ms) = tx.state().trimming;
+    let FeedTrimCursor {
+        topic: from,
+        rested_from_ms,
+    } = tx.state().trimming;
     let kept_ms = if feed.is_on() { feed.kept_ms } else { TOPIC_KEPT_MS };
     let rest_ms = if must_free_space(&tx.context()) {
         1_000
@@ -34,7 +38,7 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         return false;
     }
     // If this piece is aborted, others get their turn.
-    tx.state().trimming.1 = now_ms;
+    tx.state().trimming.rested_from_ms = now_ms;
     let range = Range::forwards(names::topic(from), names::topic(u64::MAX), 1);
     let page = tx.scan(range).await;
     let next = match page.records.first() {
@@ -45,7 +49,10 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         }
         None => page.next.and_then(|name| names::split_topic(&name)),
     };
-    tx.state().trimming = next.map_or((0, now_ms), |next| (next, 0));
+    tx.state().trimming = FeedTrimCursor {
+        topic: next.unwrap_or(0),
+        rested_from_ms: if next.is_some() { 0 } else { now_ms },
+    };
     next.is_some()
 }
 

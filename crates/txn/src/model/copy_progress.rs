@@ -22,7 +22,15 @@ pub struct CopyProgress {
     expiring_heads: u64,
     expiries: u64,
     /// If the last record was an element: its place, which all of its key share, and the elements below that place.
-    element_place: Option<(u64, u64)>,
+    element_place: Option<ElementPlace>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ElementPlace {
+    /// The place of the last element, which all elements of its key share.
+    place: u64,
+    /// How many elements have lower places.
+    below: u64,
 }
 
 impl CopyProgress {
@@ -48,8 +56,11 @@ impl CopyProgress {
         } else if names::has_weight(name, self.generation) {
             let same = self
                 .element_place
-                .filter(|(last, _)| names::place_of_element(name) == Some(*last));
-            self.element_place = same.or(names::place_of_element(name).map(|place| (place, self.weighed)));
+                .filter(|last| names::place_of_element(name) == Some(last.place));
+            self.element_place = same.or(names::place_of_element(name).map(|place| ElementPlace {
+                place,
+                below: self.weighed,
+            }));
             self.weighed += 1;
             self.weighed_bytes += (name.len() + record.len()) as u64;
             if names::is_head(name) {
@@ -70,7 +81,7 @@ impl CopyProgress {
                 self.weighed_bytes,
             ),
             None => {
-                let elements = self.element_place.map_or(0, |(place, below)| {
+                let elements = self.element_place.map_or(0, |ElementPlace { place, below }| {
                     scale(below, PLACES - place, place).saturating_sub(self.weighed - below)
                 });
                 elements.saturating_add(self.keys.saturating_sub(self.heads))

@@ -21,7 +21,7 @@ use crate::protocol::grant::{Appendix, Grant, GroupSize};
 use crate::protocol::locks::{GroupNumber, LockHandle, LockMode, LockRequest, TxnId};
 use crate::protocol::requests::{Reads, Reply};
 use crate::scripts;
-use crate::state::group::locks::Lock;
+use crate::state::group::locks::{Lock, Prepared};
 use crate::state::group::prepared::{Decision, TxnRecord};
 use crate::state::leader::State;
 use crate::tx::Tx;
@@ -236,7 +236,7 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
             effects,
         };
         state.write_set.write(names::txn_record(index), Some(entry.encode()));
-        state.lock_of(held).expect("it is still there").prepared = Some((primary, index));
+        state.lock_of(held).expect("it is still there").prepared = Some(Prepared { primary, index });
     }
     Reply::Done
 }
@@ -271,7 +271,7 @@ pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, 
 
 pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
     let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
-    if let Some((_, index)) = prepared {
+    if let Some(Prepared { index, .. }) = prepared {
         let name = names::txn_record(index);
         if is_committed {
             let entry = tx.get(&name).await.and_then(|record| TxnRecord::decode(&record));

@@ -11,6 +11,7 @@ use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
 use crate::protocol::effects::{Effects, RECONCILED};
+use crate::state::job::feed_buffer::FixedEntry;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -28,7 +29,10 @@ impl Effects {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
             let (revision, part) = (self.revision, Position::OF_TRANSACTION | (u32::from(first_slot) << 16));
-            state.write_set.feed_buffer.fixed = Some((Position { revision, part }, self.wall_ms));
+            state.write_set.feed_buffer.fixed = Some(FixedEntry {
+                position: Position { revision, part },
+                wall_ms: self.wall_ms,
+            });
             if (state.root.feed.is_on() || self.feed_kept_ms > 0) && !active(Mutant::DateNotRaised) {
                 state.root.feed.wall_ms = state.root.feed.wall_ms.max(self.wall_ms);
             }

@@ -6,7 +6,7 @@ use crate::model::slots::SlotRange;
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::LockMode;
 use crate::state::group::Group;
-use crate::state::group::locks::{Lock, LockTable};
+use crate::state::group::locks::{Lock, LockTable, Prepared};
 use crate::state::group::prepared::{Decision, PreparedTransactions, TxnRecord};
 use crate::state::group::record::GroupRecord;
 use crate::state::scope::Scope;
@@ -64,7 +64,7 @@ impl PreparedTransactions {
                         slots,
                         floor,
                         heard_ms: 0,
-                        prepared: Some((primary, index)),
+                        prepared: Some(Prepared { primary, index }),
                         arrival: 0,
                         round: 0,
                         node: 0,

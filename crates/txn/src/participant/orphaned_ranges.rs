@@ -31,7 +31,7 @@ pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     }
     state.root.keys = state.root.keys.saturating_sub(keys);
     let (group, next) = (state.group(), page.next.or(after));
-    group.stored.orphaned_keys.0 = group.stored.orphaned_keys.0.saturating_sub(keys);
+    group.stored.orphaned_keys.count = group.stored.orphaned_keys.count.saturating_sub(keys);
     if let Some(orphaned_range) = &mut group.orphaned_range {
         orphaned_range.bytes = orphaned_range.bytes.saturating_sub(bytes);
     }

@@ -4,6 +4,7 @@
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::LOCK_EXPIRY_MS;
 use crate::state::group::claims::Claim;
+use crate::state::group::locks::Prepared;
 use crate::state::group::prepared::RECOVERY_DELAY_MS;
 use crate::state::group::record::RetainedCopy;
 use crate::state::group::recovery_action::RecoveryAction;
@@ -45,7 +46,7 @@ impl State {
             let silent_ms = now_ms.saturating_sub(lock.heard_ms);
             match lock.prepared {
                 Some(_) if active(Mutant::PreparedLapses) && silent_ms >= RECOVERY_DELAY_MS => expired.push(txn),
-                Some((primary, _)) if silent_ms >= RECOVERY_DELAY_MS && !active(Mutant::NeverAsks) => {
+                Some(Prepared { primary, .. }) if silent_ms >= RECOVERY_DELAY_MS && !active(Mutant::NeverAsks) => {
                     lock.heard_ms = now_ms;
                     group.recovery_actions.push(RecoveryAction::Ask { txn, home: primary });
                 }

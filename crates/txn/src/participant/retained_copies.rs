@@ -13,7 +13,7 @@ use crate::participant::split::inherit;
 use crate::protocol::requests::Reply;
 use crate::protocol::split::{Offer, Piece};
 use crate::state::group::OrphanedRange;
-use crate::state::group::record::UNALIGNED;
+use crate::state::group::record::{OrphanedKeys, UNALIGNED};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -24,10 +24,10 @@ impl State {
         let (own_keys, retained) = (self.own_keys(), &mut self.group().stored.recovery.retained);
         retained.retain(|retained| retained.slots.first != first);
         let retained_keys: u64 = self.unflushed_copies().map(|retained| retained.keys).sum();
-        let orphaned_keys = (
-            self.root.keys.saturating_sub(own_keys + retained_keys),
-            self.root.flushes,
-        );
+        let orphaned_keys = OrphanedKeys {
+            count: self.root.keys.saturating_sub(own_keys + retained_keys),
+            flushes: self.root.flushes,
+        };
         let orphaned_range = foreign_bytes.map(|bytes| OrphanedRange {
             bytes: bytes - self.retained_bytes(),
             flushes: self.root.flushes,

@@ -146,7 +146,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
         recent_writes: 0,
         bytes: 0,
         progress,
-        last: Default::default(),
+        last_number: 0,
+        last_piece: Piece::default(),
     });
     Reply::Begun { attempt, slots }
 }
@@ -156,8 +157,8 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     tx.state().write_set.is_provisional = true;
     let context = tx.context();
     let (slots, flushes, mut next, written, wanted) = match tx.state().copy_of(attempt) {
-        Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
-        Some(copy) if number == copy.last.0 + 1 => {
+        Some(copy) if number == copy.last_number => return Reply::Piece(copy.last_piece.clone()),
+        Some(copy) if number == copy.last_number + 1 => {
             let written = Vec::from_iter(copy.written.iter().take(REWRITTEN_MAX).cloned());
             let wanted = copy.take_records_wanted(&context);
             (copy.slots, copy.flushes, copy.next.clone(), written, wanted)
@@ -206,14 +207,15 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
         writes,
         backlog: next.is_none().then_some(copy.written.len() as u64),
     };
-    (copy.next, copy.last) = (next, (number, piece.clone()));
+    copy.next = next;
+    (copy.last_number, copy.last_piece) = (number, piece.clone());
     Reply::Piece(piece)
 }
 
 pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
-    let is_complete = |copy: &&mut OutgoingCopy| copy.last.0 == pieces && copy.is_complete();
+    let is_complete = |copy: &&mut OutgoingCopy| copy.last_number == pieces && copy.is_complete();
     let Some((slots, bytes)) = state
         .copy_of(attempt)
         .filter(is_complete)

@@ -45,11 +45,9 @@ impl State {
         if feed_buffer.fixed.is_none() {
             root.revision = root.revision.max(feed_buffer.revision + 1);
         }
-        feed_buffer.revision = feed_buffer
-            .fixed
-            .map_or(root.revision, |(position, _)| position.revision);
+        feed_buffer.revision = feed_buffer.fixed.map_or(root.revision, |fixed| fixed.position.revision);
         let wall_ms = match feed_buffer.fixed {
-            Some((_, wall_ms)) => wall_ms,
+            Some(fixed) => fixed.wall_ms,
             None if root.is_split || self.context.may_split => root.feed.date(&self.context),
             None => self.context.wall_ms,
         };
@@ -84,8 +82,8 @@ impl State {
             return false;
         }
         feed_buffer.end_record();
-        let last = feed_buffer.full.last_mut().expect("it has just ended");
-        self.root.encode_into(&mut last.1);
+        let (_, last) = feed_buffer.full.last_mut().expect("it has just ended");
+        self.root.encode_into(last);
         let stored =
             |(position, record): (Position, Vec<u8>)| (Topic::BUCKET.name_at(position), Some(Bytes::from(record)));
         writes.extend(feed_buffer.full.into_iter().map(stored));

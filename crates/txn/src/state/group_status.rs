@@ -101,12 +101,12 @@ impl State {
 
     /// The keys of the root, without those that have left.
     pub(crate) fn own_keys(&self) -> u64 {
-        let left = self.scope.group().map(|group| group.stored.orphaned_keys);
-        let left = left.filter(|(_, flushes)| *flushes == self.root.flushes);
+        let orphaned = self.scope.group().map(|group| group.stored.orphaned_keys);
+        let orphaned = orphaned.filter(|keys| keys.flushes == self.root.flushes);
         let retained: u64 = self.unflushed_copies().map(|retained| retained.keys).sum();
         self.root
             .keys
-            .saturating_sub(left.map_or(0, |(keys, _)| keys) + retained)
+            .saturating_sub(orphaned.map_or(0, |keys| keys.count) + retained)
     }
 
     /// The copies that no flush has emptied.

@@ -24,20 +24,41 @@ pub(crate) struct HeldLocks {
     pub mode: LockMode,
     pub is_bucket: bool,
     /// In the order of their slots. The first is the home.
-    pub grants: Vec<(GroupNumber, Grant)>,
+    pub grants: Vec<GroupGrant>,
     /// How long the locking took.
     pub slack_ms: u64,
     /// Its date in the feed: no earlier than that of any change in its groups.
     pub wall_ms: u64,
 }
 
+/// A lock, and the group that has granted it.
+#[derive(Clone, Debug)]
+pub(crate) struct GroupGrant {
+    pub group: GroupNumber,
+    pub grant: Grant,
+}
+
 impl HeldLocks {
+    /// The primary participant: the first group, which decides the outcome.
+    pub(crate) fn primary(&self) -> GroupNumber {
+        self.group(0)
+    }
+
+    /// The groups of the grants, in order.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = GroupNumber> {
+        self.grants.iter().map(|granted| granted.group)
+    }
+
+    pub(crate) fn group(&self, index: usize) -> GroupNumber {
+        self.grants[index].group
+    }
+
     pub(crate) fn is_exclusive(&self) -> bool {
         self.mode == LockMode::Exclusive
     }
 
     pub(crate) fn grant_of(&self, slot: u16) -> Option<&Grant> {
-        Some(&self.grants[self.index_of(slot)?].1)
+        Some(&self.grants[self.index_of(slot)?].grant)
     }
 
     pub(crate) fn meets(&self, need: Need) -> bool {
@@ -53,8 +74,8 @@ impl HeldLocks {
     fn index_of(&self, slot: u16) -> Option<usize> {
         let index = self
             .grants
-            .partition_point(|(_, grant)| grant.slots.bounds().end <= slot);
-        self.grants.get(index)?.1.slots.around(slot).map(|_| index)
+            .partition_point(|GroupGrant { grant, .. }| grant.slots.bounds().end <= slot);
+        self.grants.get(index)?.grant.slots.around(slot).map(|_| index)
     }
 
     /// Which of the grants is asked for a record.
@@ -65,13 +86,15 @@ impl HeldLocks {
         }
     }
 
-    pub(crate) fn held(&self, index: usize) -> (GroupNumber, LockHandle) {
-        let (txn, (group, Grant { ticket, .. })) = (self.txn, &self.grants[index]);
-        (*group, LockHandle { txn, ticket: *ticket })
+    pub(crate) fn handle(&self, index: usize) -> LockHandle {
+        LockHandle {
+            txn: self.txn,
+            ticket: self.grants[index].grant.ticket,
+        }
     }
 
     fn each<T>(&self, get: impl Fn(&Grant) -> T) -> impl Iterator<Item = T> {
-        self.grants.iter().map(move |(_, grant)| get(grant))
+        self.grants.iter().map(move |GroupGrant { grant, .. }| get(grant))
     }
 
     pub(crate) fn time_ms(&self) -> u64 {
@@ -83,15 +106,19 @@ impl HeldLocks {
     }
 
     pub(crate) fn is_unaligned(&self) -> bool {
-        self.grants.iter().any(|(_, grant)| grant.is_unaligned)
+        self.grants.iter().any(|GroupGrant { grant, .. }| grant.is_unaligned)
     }
 
     pub(crate) fn is_out_of_room(&self) -> bool {
-        self.grants.iter().any(|(_, grant)| grant.appendix.is_out_of_room)
+        self.grants
+            .iter()
+            .any(|GroupGrant { grant, .. }| grant.appendix.is_out_of_room)
     }
 
     pub(crate) fn has_feed(&self) -> bool {
-        self.grants.iter().any(|(_, grant)| grant.appendix.has_feed)
+        self.grants
+            .iter()
+            .any(|GroupGrant { grant, .. }| grant.appendix.has_feed)
     }
 
     /// The size of the bucket, if all its groups have told theirs.
@@ -107,7 +134,7 @@ impl HeldLocks {
 
     /// How far a group's time is behind the job's.
     fn lag_ms(&self, index: usize) -> u64 {
-        let lag_ms = self.time_ms() - self.grants[index].1.time_ms;
+        let lag_ms = self.time_ms() - self.grants[index].grant.time_ms;
         if active(Mutant::TimeUntranslated) { 0 } else { lag_ms }
     }
 
@@ -120,7 +147,7 @@ impl HeldLocks {
     pub(crate) fn take_heads(&mut self) -> BTreeMap<Name, Option<Bytes>> {
         let mut heads = BTreeMap::new();
         for index in 0..self.grants.len() {
-            for (name, record) in std::mem::take(&mut self.grants[index].1.heads) {
+            for (name, record) in std::mem::take(&mut self.grants[index].grant.heads) {
                 let record = record.map(|record| self.translated(index, &name, record));
                 heads.insert(name, record);
             }
@@ -138,7 +165,7 @@ impl HeldLocks {
     pub(crate) fn root(&self, salt: u64) -> Root {
         let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
         let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };
-        let held_until_ms = |(index, (_, grant)): (usize, &(_, Grant))| match grant.expiry_held_until_ms {
+        let held_until_ms = |(index, GroupGrant { grant, .. }): (usize, &GroupGrant)| match grant.expiry_held_until_ms {
             0 => 0,
             until_ms => until_ms.saturating_add(self.lag_ms(index)),
         };

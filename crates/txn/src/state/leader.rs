@@ -8,7 +8,7 @@ use crate::model::root::Root;
 use crate::state::background::backlog::Backlog;
 use crate::state::background::counts::{ExpiringKeys, SizeCount};
 use crate::state::background::key_uses::KeyUses;
-use crate::state::background::sweep::SweepCursors;
+use crate::state::background::sweep::{FeedTrimCursor, SweepCursors};
 use crate::state::background::trims::Trims;
 use crate::state::changed_keys::ChangedKeys;
 use crate::state::deletions::Deletions;
@@ -30,7 +30,7 @@ pub(crate) struct State {
     pub uses: KeyUses,
     pub changed: Option<ChangedKeys>,
     /// The topic that the sweep trims next, and when it has begun to rest, or 0.
-    pub trimming: (u64, u64),
+    pub trimming: FeedTrimCursor,
     pub memos: Vec<Rc<dyn Any>>,
     pub scope: Scope,
     pub context: JobContext,

@@ -124,7 +124,7 @@ impl Tx {
         match &self.state().scope {
             Scope::Whole => SlotRange::ALL,
             Scope::Group(group) => group.slots(),
-            Scope::Transaction(locks) => locks.grants[0].1.slots.ranges()[0],
+            Scope::Transaction(locks) => locks.grants[0].grant.slots.ranges()[0],
         }
     }
 
@@ -152,7 +152,7 @@ impl Tx {
         match &self.state().scope {
             Scope::Whole => false,
             Scope::Group(group) => group.is_behind,
-            Scope::Transaction(locks) => locks.grants.iter().any(|(_, grant)| grant.is_behind),
+            Scope::Transaction(locks) => locks.grants.iter().any(|granted| granted.grant.is_behind),
         }
     }
 

@@ -62,7 +62,7 @@ impl Fetcher {
             return Ok(record.clone());
         }
         let index = locks.source_of(&name);
-        let (group, held) = locks.held(index);
+        let (group, held) = (locks.group(index), locks.handle(index));
         let number = (self.link).send(group, &Request::Get(held, name.clone()), 0, LOCK_EXPIRY_MS / 2);
         match self.link.answer(number).await {
             Some(Reply::Record(record)) => Ok(record.map(|record| locks.translated(index, &name, record))),
@@ -103,7 +103,7 @@ impl Fetcher {
         let next = (index + 1..index + self.groups).map_while(|index| range_of_group(locks, index, range));
         let ranges = Vec::from_iter([range.clone()].into_iter().chain(next));
         let send = |(index, range): (usize, &Range)| {
-            let (group, held) = locks.held(index);
+            let (group, held) = (locks.group(index), locks.handle(index));
             (self.link).send(group, &Request::Scan(held, range.clone()), 0, LOCK_EXPIRY_MS / 2)
         };
         let replies = self.link.answers((index..).zip(&ranges).map(send).collect()).await;
@@ -128,7 +128,7 @@ impl Failure {
 
 /// All names of one group in the space of `like`. `None` for the last group, where the job's range has its own end.
 fn range_of_group(locks: &HeldLocks, index: usize, like: &Range) -> Option<Range> {
-    let slots = locks.grants.get(index)?.1.slots.bounds();
+    let slots = locks.grants.get(index)?.grant.slots.bounds();
     let is_walk = (locks.is_bucket || locks.mode == LockMode::Passing) && like.direction == Direction::Forwards;
     (is_walk && slots.end < SLOTS && matches!(names::owner_of(&like.start), Owner::Slot(_))).then(|| {
         let [start, end] = [slots.first, slots.end].map(|slot| names::at_slot(&like.start, slot));

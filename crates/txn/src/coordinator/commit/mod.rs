@@ -27,7 +27,7 @@ use crate::protocol::locks::{
 };
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::protocol::turns::QueuePosition;
-use crate::state::held_locks::HeldLocks;
+use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
 /// them, younger transactions would take them, and it could starve.
@@ -121,7 +121,7 @@ impl Coordinator {
         // All groups have just answered, so it is no dead group that keeps one busy.
         let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
         while let Some(asked) = parts.chunks(at_once).next() {
-            let primary = locks.grants.first().map_or(asked[0].0, |(group, _)| *group);
+            let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
             // Whoever holds up nobody may wait anywhere.
             let may_wait = asked.len() == 1 || is_passing;
             let send = |(group, slots): &(GroupNumber, SlotSet)| {
@@ -151,7 +151,10 @@ impl Coordinator {
                         link.tell(*group, &Request::Confirm(LockHandle { txn, ticket }));
                     }
                     Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == *slots => {
-                        locks.grants.push((*group, *grant));
+                        locks.grants.push(GroupGrant {
+                            group: *group,
+                            grant: *grant,
+                        });
                     }
                     Some(Reply::Busy) if !may_wait => has_gap = true,
                     Some(Reply::Busy) if repeats > 0 => {
@@ -181,7 +184,7 @@ impl Coordinator {
             if refusal.is_some() || is_map_behind || link.is_cancelled() {
                 break;
             }
-            let first = (locks.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
+            let first = (locks.grants.last()).map_or(0, |granted| granted.grant.slots.bounds().end);
             parts = map.share_out(&slots.within(SlotRange { first, end: SLOTS }));
             at_once = if has_gap { 1 } else { 2 * at_once };
             round += 1;
@@ -191,7 +194,7 @@ impl Coordinator {
         locks.slack_ms = link.now_ms() - began_ms + 1;
         if parts.is_empty() {
             let context = link.state().context;
-            let dates = locks.grants.iter().map(|(_, grant)| grant.wall_ms);
+            let dates = locks.grants.iter().map(|granted| granted.grant.wall_ms);
             let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
             locks.wall_ms = Feed {
                 wall_ms: latest,
@@ -257,14 +260,18 @@ impl Coordinator {
     pub(crate) fn renew(&mut self, locks: &HeldLocks) {
         if self.link.now_ms() >= self.renewed_ms + LOCK_EXPIRY_MS / 4 {
             self.renewed_ms = self.link.now_ms();
-            (locks.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::Renew(locks.txn)));
+            locks
+                .groups()
+                .for_each(|group| self.link.tell(group, &Request::Renew(locks.txn)));
         }
     }
 
     /// For a transaction that is sure not to commit.
     pub(crate) fn release(&self, locks: &HeldLocks) {
         let (txn, is_committed) = (locks.txn, false);
-        (locks.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
+        locks
+            .groups()
+            .for_each(|group| self.link.tell(group, &Request::End { txn, is_committed }));
     }
 
     /// True if a group has yet to be reconciled. It has released the locks then, and has paused.
@@ -280,10 +287,11 @@ impl Coordinator {
     /// `effects` has one for each grant.
     pub(crate) async fn commit(&mut self, locks: &HeldLocks, effects: Vec<Effects>) -> CommitOutcome {
         let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
-        let ((primary, held), mut effects) = (locks.held(0), effects.into_iter());
-        let own = effects.next().expect("a transaction has a home");
+        let (primary, held) = (locks.primary(), locks.handle(0));
+        let mut effects = effects.into_iter();
+        let own = effects.next().expect("a transaction has a primary participant");
         let prepare = |(index, effects)| {
-            let (group, held) = locks.held(index);
+            let (group, held) = (locks.group(index), locks.handle(index));
             (self.link).send(group, &Request::Prepare { held, primary, effects }, 0, TIMEOUT_MS)
         };
         let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
@@ -319,12 +327,12 @@ impl Coordinator {
 
     /// The last step after [`Verdict::Committed`]. True if all groups have applied it.
     pub(crate) async fn finish(&self, locks: &HeldLocks) -> bool {
-        tell_commit(&self.link, locks.txn, locks.held(0).0, &others_of(locks)).await
+        tell_commit(&self.link, locks.txn, locks.primary(), &others_of(locks)).await
     }
 }
 
 fn others_of(locks: &HeldLocks) -> Vec<GroupNumber> {
-    locks.grants.iter().skip(1).map(|(group, _)| *group).collect()
+    locks.groups().skip(1).collect()
 }
 
 /// The home forgets the decision only when all others have committed their parts: they would take it for aborted.

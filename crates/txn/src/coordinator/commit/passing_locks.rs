@@ -8,7 +8,7 @@ use crate::protocol::locks::{
     GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockHandle, LockMode, LockRequest,
 };
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::state::held_locks::HeldLocks;
+use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// The pause after a survey has got nothing, in milliseconds.
 pub(crate) const AGAIN_MS: u64 = 20;
@@ -48,7 +48,9 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
     let (mut grants, mut has_gap, mut has_moved) = (Vec::new(), false, false);
     for ((group, slots), reply) in parts.into_iter().zip(replies) {
         match reply {
-            Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == slots => grants.push((group, *grant)),
+            Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == slots => {
+                grants.push(GroupGrant { group, grant: *grant })
+            }
             Some(Reply::Moved(end)) => {
                 link.on_moved(group, end).await;
                 // Otherwise the new group can't be asked yet, and counts as one that does not answer.
@@ -59,12 +61,12 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
         }
     }
     let (mut kept, mut end) = (0, first);
-    for (_, grant) in grants.iter().filter(|_| !has_moved) {
+    for GroupGrant { grant, .. } in grants.iter().filter(|_| !has_moved) {
         if !is_scan || grant.slots.bounds().first == end {
             (kept, end) = (kept + 1, grant.slots.bounds().end);
         }
     }
-    for (group, grant) in grants.drain(kept..) {
+    for GroupGrant { group, grant } in grants.drain(kept..) {
         let ticket = grant.ticket;
         link.tell(group, &Request::Confirm(LockHandle { txn, ticket }));
     }

@@ -137,7 +137,7 @@ impl Transaction {
         let (link, ran) = (self.coordinator.link.clone(), self.run(&mut locks).await);
         if ran.is_some() && !self.missed.is_empty() {
             self.coordinator.release(&locks);
-            self.seek_scripts(locks.held(0).0).await;
+            self.seek_scripts(locks.primary()).await;
             return false;
         }
         let (done, root, replies) = match ran {
@@ -178,8 +178,8 @@ impl Transaction {
         };
         if mode != LockMode::Exclusive {
             self.needs.writes = !done.writes.is_empty();
-            let confirm = |(group, held)| (group, Request::Confirm(held));
-            let all = (0..locks.grants.len()).map(|index| confirm(locks.held(index)));
+            let confirm = |index| (locks.group(index), Request::Confirm(locks.handle(index)));
+            let all = (0..locks.grants.len()).map(confirm);
             let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
             let is_done = (are_held || active(Mutant::ReaderUnconfirmed)) && !self.needs.writes;
             if is_done {
@@ -192,7 +192,7 @@ impl Transaction {
         let effects = locks.effects(&root, done.writes, done.signals);
         let outcome = self.coordinator.commit(&locks, effects).await;
         if outcome == CommitOutcome::Committed {
-            let holders = Vec::from_iter(locks.grants.iter().map(|(group, _)| *group));
+            let holders = Vec::from_iter(locks.groups());
             script_copies::spread(&link, &holders, scripts);
             self.answer(replies, done.published);
             self.coordinator.leave();
@@ -300,7 +300,7 @@ impl Transaction {
                     continue;
                 }
                 Step::Done(done) => {
-                    let (primary, missed) = (locks.held(0).0, database.tx.memo::<Misses>().0.take());
+                    let (primary, missed) = (locks.primary(), database.tx.memo::<Misses>().0.take());
                     let is_unsought = |sha: &Bytes| !self.sought.contains(&(primary, sha.clone()));
                     self.missed = missed.into_iter().filter(is_unsought).collect();
                     return Some((done, database.tx.state().root));

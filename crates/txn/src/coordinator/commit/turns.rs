@@ -103,7 +103,7 @@ pub(crate) async fn await_elements(
     let wait_ms = until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
     let (mut numbers, mut groups) = (Vec::new(), Vec::new());
     for (at, signals) in by_grant.into_iter().enumerate() {
-        let (group, held) = locks.held(at);
+        let (group, held) = (locks.group(at), locks.handle(at));
         if signals.is_empty() {
             link.tell(group, &Request::Confirm(held));
             continue;

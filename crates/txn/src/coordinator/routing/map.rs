@@ -19,10 +19,16 @@ const MISSES_MAX: usize = 3;
 #[derive(Debug)]
 pub struct Map {
     /// Each with its first slot, in order. The first has slot 0.
-    groups: Vec<(u16, GroupNumber)>,
+    groups: Vec<MappedGroup>,
     /// Some group is being split.
     pub(crate) is_changing: bool,
     pub(crate) directory: Directory,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MappedGroup {
+    first_slot: u16,
+    number: GroupNumber,
 }
 
 /// What earlier attempts of a job have lacked.
@@ -57,10 +63,11 @@ pub struct GroupJob {
 
 impl Map {
     pub fn new(groups: impl IntoIterator<Item = (u16, GroupNumber)>, is_changing: bool) -> Self {
-        let mut groups = Vec::from_iter(groups);
+        let mapped = |(first_slot, number)| MappedGroup { first_slot, number };
+        let mut groups = Vec::from_iter(groups.into_iter().map(mapped));
         groups.sort_unstable();
         assert!(
-            groups.first().is_some_and(|first| first.0 == 0),
+            groups.first().is_some_and(|first| first.first_slot == 0),
             "every slot has a group"
         );
         Self {
@@ -72,19 +79,22 @@ impl Map {
 
     #[inline]
     pub fn group_of(&self, slot: u16) -> GroupNumber {
-        self.groups[self.groups.partition_point(|group| group.0 <= slot) - 1].1
+        self.groups[self.groups.partition_point(|group| group.first_slot <= slot) - 1].number
     }
 
     /// The first group for which `is_up` holds, or else the very first.
     pub fn first_group(&self, is_up: impl Fn(GroupNumber) -> bool) -> GroupNumber {
-        let mut groups = self.groups.iter().map(|(_, group)| *group);
-        groups.find(|group| is_up(*group)).unwrap_or(self.groups[0].1)
+        let mut groups = self.groups.iter().map(|group| group.number);
+        groups.find(|group| is_up(*group)).unwrap_or(self.groups[0].number)
     }
 
     /// In the order of their slots.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (GroupNumber, SlotRange)> {
-        let ends = self.groups.iter().skip(1).map(|next| next.0).chain([SLOTS]);
-        (self.groups.iter().zip(ends)).map(|(&(first, group), end)| (group, SlotRange { first, end }))
+        let ends = self.groups.iter().skip(1).map(|next| next.first_slot).chain([SLOTS]);
+        (self.groups.iter().zip(ends)).map(|(group, end)| {
+            let first = group.first_slot;
+            (group.number, SlotRange { first, end })
+        })
     }
 
     /// The groups that have some of these slots, in order.

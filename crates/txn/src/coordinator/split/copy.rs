@@ -128,7 +128,7 @@ impl SplitCopier<'_> {
         while self.next_piece().await?? > 0 {
             coordinator.renew(locks);
         }
-        self.hand(locks.held(0).1).await
+        self.hand(locks.handle(0)).await
     }
 
     async fn hand(&self, held: LockHandle) -> Option<Request> {

@@ -12,7 +12,7 @@ pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
 #[derive(Clone, Default)]
 pub(crate) struct SweepCursors {
     /// The index of expiries has nothing below this time and key.
-    pub expiries_from: (u64, Bytes),
+    pub expiries_from: ExpiryCursor,
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
     pub expiries_added: u32,
     pub answers_due_ms: u64,
@@ -23,6 +23,32 @@ pub(crate) struct SweepCursors {
     pub flushed_from: Name,
 }
 
+/// A position in the expiry index.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct ExpiryCursor {
+    pub at_ms: u64,
+    pub key: Bytes,
+}
+
+/// Where the sweep stands in deleting the feed's old records.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct FeedTrimCursor {
+    /// The next topic is the first from this number on.
+    pub topic: u64,
+    /// When the sweep began to pause; 0 if it does not pause.
+    pub rested_from_ms: u64,
+}
+
+impl ExpiryCursor {
+    /// The position before all keys that expire at this time.
+    pub(crate) fn at(at_ms: u64) -> Self {
+        Self {
+            at_ms,
+            key: Bytes::new(),
+        }
+    }
+}
+
 impl SweepCursors {
     pub(crate) fn on_note(&mut self, name: &Name) {
         self.notes_from = Some(self.notes_from.as_ref().map_or(name, |from| from.min(name)).clone());
@@ -30,8 +56,8 @@ impl SweepCursors {
 
     pub(crate) fn on_expiry(&mut self, at_ms: u64) {
         self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
-        if at_ms <= self.expiries_from.0 {
-            self.expiries_from = (at_ms, Bytes::new());
+        if at_ms <= self.expiries_from.at_ms {
+            self.expiries_from = ExpiryCursor::at(at_ms);
         }
     }
 }

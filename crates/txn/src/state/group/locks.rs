@@ -26,10 +26,19 @@ pub(crate) struct Lock {
     /// When its coordinator was last heard, or was last asked after.
     pub heard_ms: u64,
     /// The group that decides, and the entry of the ledger.
-    pub prepared: Option<(GroupNumber, u32)>,
+    pub prepared: Option<Prepared>,
     pub arrival: u64,
     /// Its coordinator's. It does not matter once the lock is prepared.
     pub node: u32,
+}
+
+/// What a group needs to finish a transaction that it has prepared.
+#[derive(Clone, Copy)]
+pub(crate) struct Prepared {
+    /// The group that decides the outcome.
+    pub primary: GroupNumber,
+    /// The index of the transaction's stored record.
+    pub index: u32,
 }
 
 struct Waiting {

@@ -30,7 +30,8 @@ pub(crate) struct OutgoingCopy {
     pub bytes: u64,
     pub progress: CopyProgress,
     /// The last piece and its number, for a call that is repeated.
-    pub last: (u64, Piece),
+    pub last_number: u64,
+    pub last_piece: Piece,
 }
 
 impl OutgoingCopy {
@@ -38,7 +39,7 @@ impl OutgoingCopy {
     /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
     /// of a fixed size.
     pub(crate) fn take_records_wanted(&mut self, context: &JobContext) -> usize {
-        let last = &self.last.1.writes;
+        let last = &self.last_piece.writes;
         let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
         let bearable = context.background_records_max.map_or(usize::MAX, |records| {
             records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
@@ -50,7 +51,7 @@ impl OutgoingCopy {
 
     /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
     pub(crate) fn is_complete(&self) -> bool {
-        let is_spared = |name: &Name| self.last.1.backlog == Some(0) && script_records::is_cached(name);
+        let is_spared = |name: &Name| self.last_piece.backlog == Some(0) && script_records::is_cached(name);
         self.next.is_none() && self.written.iter().all(is_spared)
     }
 }

@@ -27,11 +27,19 @@ pub(crate) struct GroupRecord {
     /// It has records to delete, of slots that have left.
     pub has_orphaned_range: bool,
     /// How many of the root's keys are such, and after how many flushes that was so.
-    pub orphaned_keys: (u64, u64),
+    pub orphaned_keys: OrphanedKeys,
     /// The lowest revision of its last rescue, once the groups have been reconciled after that.
     pub aligned_min: u64,
     #[serde(skip)]
     pub recovery: SplitRecovery,
+}
+
+/// How many keys an orphaned range has.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct OrphanedKeys {
+    pub count: u64,
+    /// The group's count of flushes when they were counted. After the next flush the root no longer counts them.
+    pub flushes: u64,
 }
 
 /// What lets a split outlast a rescue. It stays empty until all members can read it.
@@ -90,7 +98,7 @@ mod tests {
         let mut stored = GroupRecord {
             slots: SlotRange { first: 1, end: 2 },
             attempt: 3,
-            orphaned_keys: (4, 5),
+            orphaned_keys: OrphanedKeys { count: 4, flushes: 5 },
             aligned_min: 6,
             ..GroupRecord::default()
         };

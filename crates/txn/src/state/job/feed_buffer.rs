@@ -12,9 +12,16 @@ pub(crate) struct FeedBuffer {
     /// The last revision before the next entry. A reader may have been told that it has all up to here.
     pub revision: u64,
     /// The job applies a transaction of several groups, whose records begin here and have this date.
-    pub fixed: Option<(Position, u64)>,
+    pub fixed: Option<FixedEntry>,
     pub full: Vec<(Position, Vec<u8>)>,
     pub open: Vec<u8>,
+}
+
+/// Where the feed records of a transaction over several groups begin, and the wall-clock time that they have.
+#[derive(Clone, Copy)]
+pub(crate) struct FixedEntry {
+    pub position: Position,
+    pub wall_ms: u64,
 }
 
 impl FeedBuffer {
@@ -24,7 +31,7 @@ impl FeedBuffer {
             Some((last, _)) if last.revision == revision => last.next(),
             _ => self
                 .fixed
-                .map_or(Position { revision, part: 0 }, |(position, _)| position),
+                .map_or(Position { revision, part: 0 }, |fixed| fixed.position),
         };
         self.open.push(0);
         self.full.push((position, std::mem::take(&mut self.open)));
