@@ -1,7 +1,8 @@
 //! Eviction: a bucket above its size deletes keys before each job that may write, by one of Redis's policies.
 //!
-//! Heads lie in the order of their hashes, so the next few are a fair sample, and the least wanted of those go. A key's
-//! revision tells when it was written. Reads are known only to the leader, and only for the keys that were used last.
+//! Heads are stored in the order of their hashes, so the next few are a fair sample. The policy picks the victims from
+//! that sample. A key's revision tells when it was written. Reads are known only to the leader, and only for recently
+//! used keys.
 //!
 //! Each group of a split bucket keeps to its share of the size by itself. It evicts no key whose slot is locked.
 
@@ -19,16 +20,17 @@ use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
-/// One key in so many of a sample may be evicted. Redis takes as many.
+/// At most one in this many sampled keys is evicted. Redis samples as many.
 const SAMPLES_PER_KEY: u64 = 5;
 const SAMPLE_KEYS_MIN: u64 = 16;
 const SAMPLE_KEYS_MAX: u64 = 500;
-/// The work and the written bytes that a writer spends on the sweep of trims, before it evicts a collection instead.
+/// What a writer may spend on sweeping trimmed elements, before it evicts a collection instead.
 const SWEEP_BUDGET: Budget = Budget {
     work: 5 * PIPELINE_WORK,
     written_bytes: 2 * PIPELINE_BYTES,
 };
-/// The same with that eviction. The writer's own command may need the rest of a job's limit on writes.
+/// What a writer may spend on that sweep and that eviction together. Its own command may need the rest of a job's limit
+/// on writes.
 const CATCH_UP_BUDGET: Budget = Budget {
     work: 7 * PIPELINE_WORK,
     written_bytes: 3 * PIPELINE_BYTES,
@@ -39,27 +41,26 @@ struct Budget {
     written_bytes: usize,
 }
 
-/// The keys that may go next, the least wanted first.
+/// The keys to evict next, the best victim first.
 #[derive(Default)]
 struct Victims {
     pub keys: Vec<(Bytes, Head)>,
-    /// Others may go later, such as when their slots are no longer locked.
+    /// Further keys may become evictable later, such as when their slots are unlocked.
     are_more_to_come: bool,
 }
 
 /// How an attempt to make room has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EvictionOutcome {
-    /// The bucket fits, or nothing more can go.
+    /// The bucket is within its size, or nothing more can be evicted.
     Done,
-    /// A job's work is done, and more is to do.
+    /// The job has used up its budget of work, and the bucket is still too large.
     Unfinished,
-    /// The sweep of trims has had its share of the work, and no small key can go.
+    /// Sweeping trimmed elements has used up its share of the work, and no key without elements can be evicted.
     BehindTrims,
 }
 
-/// Evicts for a writer until the bucket or group is within its size. False if it has done a job's work, and more is to
-/// do.
+/// Evicts for a writer until the bucket or group is within its size. False if the job's budget of work ran out first.
 pub(crate) async fn make_room(tx: &Tx) -> bool {
     unchecked(tx, async {
         match evict_to_fit(tx).await {
@@ -70,12 +71,12 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
     .await
 }
 
-/// The same for the sweep, which can wait for the room that trims will free.
+/// Like [`make_room`], but for the sweep, which can wait until trimmed elements are deleted.
 pub(crate) async fn make_room_in_background(tx: &Tx) -> bool {
     unchecked(tx, async { evict_to_fit(tx).await == EvictionOutcome::Done }).await
 }
 
-/// Runs an eviction, unless this job may evict nothing.
+/// Runs an eviction without the usual checks of slots and locks. Does nothing if this job may not evict.
 async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
     let was_unchecked = {
         let state = &mut *tx.state();
@@ -113,7 +114,7 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
             if follow_notes_now(tx).await {
                 continue;
             }
-            // A transaction has locked the next note's slot, perhaps for a whole outage.
+            // A transaction has locked the next note's slot, perhaps for a whole outage. Tolerate a tenth too much.
             if bytes - bytes_max <= bytes_max / 10 {
                 tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
                 break;
@@ -122,7 +123,7 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
         let keys = tx.state().own_keys();
         let mut victims = victims(tx, eviction, bytes).await;
         if has_notes(tx) {
-            // The elements of a collection would wait behind that note, so evicting it would free nothing.
+            // A collection's elements would be swept only after the waiting notes, so evicting it would free nothing.
             victims.keys.retain(|(_, head)| head.id.is_none());
         }
         evict(tx, victims.keys, bytes - bytes_max);
@@ -167,7 +168,7 @@ async fn catch_up(tx: &Tx) -> bool {
     true
 }
 
-/// For a bucket that has grown to so many bytes.
+/// Chooses the keys to evict from a bucket that has grown to `bytes`.
 async fn victims(tx: &Tx, eviction: Eviction, bytes: u64) -> Victims {
     let keys = tx.state().own_keys();
     let keys_over = (bytes - tx.state().bytes_max()).div_ceil((bytes / keys.max(1)).max(1));
@@ -203,7 +204,7 @@ fn own_heads(tx: &Tx) -> (Name, Name) {
     (start, if slots.end < SLOTS { from_slot(slots.end).0 } else { end })
 }
 
-/// The share of the next sample that may go.
+/// Samples the next `sample_keys` heads, and returns those that the policy ranks lowest.
 async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims {
     let ((start, end), mut sample) = (own_heads(tx), Vec::new());
     let (mut seen, mut has_met_lock) = (0, false);
@@ -230,7 +231,7 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims 
     candidates.sort_by_cached_key(|(head, key)| {
         let used = state.uses.of(state.root.hash(key));
         let last = used.revision.max(head.renewal.unwrap_or(head.revision));
-        // A key that alone exceeds the size must go whatever else does, so it goes first.
+        // A key that alone exceeds the size must be evicted in any case, so it goes first.
         let fits = (key.len() + head.body.len()) as u64 <= state.bytes_max();
         match eviction {
             Eviction::AllKeysLru | Eviction::VolatileLru => (fits, 0, last),
@@ -264,7 +265,7 @@ async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
         };
         let key = name.slice_ref(key);
         if taken == 0 && !victims.are_more_to_come && tx.state().write_set.expired.is_empty() {
-            // The next look need not pass over the names that evictions have deleted, or whose slots have left.
+            // The next scan need not skip the entries that evictions have deleted, or whose slots have moved away.
             tx.state().sweep.expiries_from = ExpiryCursor {
                 at_ms,
                 key: key.clone(),

@@ -1,4 +1,5 @@
-//! For the fuzzer: no requests make a group's leader panic, nor leave records that its successor can't read.
+//! The fuzzer's entry point. It checks that no request makes a group's leader panic, or leaves records that its
+//! successor can't read.
 
 use bytes::Bytes;
 
@@ -37,7 +38,7 @@ pub(crate) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
     }
 }
 
-/// One of each kind, in an order that makes sense.
+/// One request of each kind, in an order that makes sense.
 fn samples(held: LockHandle) -> Vec<Request> {
     let head = Bytes::copy_from_slice(&names::head(1, names::place_in(9_000, 5), b"key"));
     let (txn, writes) = (held.txn, vec![(head.clone(), Some(Bytes::from_static(b"\0\x07value")))]);
@@ -130,7 +131,8 @@ fn samples(held: LockHandle) -> Vec<Request> {
     all
 }
 
-/// Reads bytes as a reply, as a request, and in threes as changes to the samples: which one, where, and to what.
+/// Decodes `bytes` as a reply, and runs them as a request. Then each three bytes mutate a sample request: they say
+/// which one, at which offset, and to which value.
 pub fn take_untrusted(bytes: &[u8]) {
     drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
     for slots in [SlotRange::ALL, SlotRange::default()] {

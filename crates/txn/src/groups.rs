@@ -1,7 +1,7 @@
-//! Split buckets: several groups share out the slots, and jobs over several of them run as transactions with ordered
-//! locks and a two-phase commit. `docs/internals/split-buckets.md` has the protocol.
+//! The driver's interface to split buckets. Several groups divide the slots among them, and jobs over several groups
+//! run as transactions, with ordered locks and a two-phase commit. `docs/internals/split-buckets.md` has the protocol.
 //!
-//! A [`Routine`] is the active side. It runs at any node, and does nothing but call groups: it coordinates a
+//! A [`CoordinatorTask`] is the active side. It runs at any node, and does nothing but call groups: it coordinates a
 //! transaction, finishes another node's, drives a split, or merges the feed. Its calls are jobs in [`GROUP_LANGUAGE`],
 //! so they are routed, repeated, ordered and committed like all others. No clock decides an order or an outcome.
 

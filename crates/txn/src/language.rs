@@ -17,10 +17,10 @@ use crate::tx::Tx;
 /// Which page of a listing a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListedPage {
-    /// A watch may begin at its revision.
+    /// The first page. A watch may begin at its revision.
     First,
     Later,
-    /// It begins in this slot, and may end before any group.
+    /// A page of `SCAN` that begins in this slot, and may end before any group.
     Scan(u16),
     /// No page, but only [`Tx::statistics`].
     Statistics,
@@ -28,12 +28,12 @@ pub enum ListedPage {
 
 /// Gives the bodies of jobs a meaning. One value serves all groups of a node.
 pub trait Language: 'static {
-    /// No other language has it.
+    /// Unique among all languages.
     const ID: LanguageId;
-    /// Its jobs have no keys, but a [plan](Self::plan).
+    /// True if the language's jobs name no keys, and are routed by their [plan](Self::plan).
     const PLANS: bool = false;
 
-    /// Takes a job from another node: gives it back with its key declared, or `None` if its body is malformed.
+    /// Validates a job from another node: returns it with its key declared, or `None` if its body is malformed.
     fn check(&self, job: Job) -> Option<Job>;
 
     /// Names the keys that a job will probably read after its first, in that order. Only speed depends on it.
@@ -41,59 +41,60 @@ pub trait Language: 'static {
         Vec::new()
     }
 
-    /// For a split bucket: calls `visit` with the keys that each operation names, until that answers false. Answers the
+    /// For a split bucket: calls `visit` with the keys that each operation names, until that returns false. Returns the
     /// job up to there, if that is shorter. A transaction is one operation, and must name the keys that it
     /// [watches](Tx::is_unchanged). Only speed depends on the other keys.
     fn declare<'a>(&self, _job: &'a Job, _visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         None
     }
 
-    /// For a split bucket: divides a pipeline into jobs that may run side by side. `part_of` gets the keys of each
-    /// operation, and numbers its job from 0 on without gaps. They end where it answers `None`, and before an operation
-    /// that may use keys which it does not name.
+    /// For a split bucket: divides a pipeline into jobs that may run in parallel. `part_of` gets the keys of each
+    /// operation, and returns the number of its job, counted from 0 without gaps. The division ends where it returns
+    /// `None`, and before an operation that may use keys which it does not name.
     fn divide<'a>(&self, _job: &'a Job, _part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
         Vec::new()
     }
 
-    /// For a split bucket: says if a job does nothing but [list](crate::kv::list) keys, and read the revision. It then
-    /// holds up no writer, and need not show one moment.
+    /// For a split bucket: says if a job does nothing but [list](crate::kv::list) keys and read the revision. Such a
+    /// job blocks no writer, and need not see a consistent snapshot.
     fn listed_page(&self, _job: &Job) -> Option<ListedPage> {
         None
     }
 
-    /// For a split bucket: finds what a job will touch. It may get records that lie in all groups, and sees the node's
-    /// copies of them, which may be old. Only speed depends on the plan.
+    /// For a split bucket: finds what a job will touch. It may read the records that all groups have, and sees the
+    /// node's cached copies of them, which may be stale. Only speed depends on the plan.
     fn plan(self: Rc<Self>, _tx: Rc<Tx>, _job: &Job) -> impl Future<Output = AccessPlan> {
         std::future::ready(AccessPlan::default())
     }
 
-    /// Hears of the records that a job has written, for its sweep; true if that should run at once. `are_adopted` if
-    /// the job has not made them: they come from a transaction or a split.
+    /// Shows the language what a job has written; true if its sweep should run at once. `are_adopted` says that the
+    /// records were made elsewhere, by a transaction or a split.
     fn on_writes(&self, _tx: &Rc<Tx>, _writes: &[Write], _are_adopted: bool) -> bool {
         false
     }
 
-    /// After a rescue of a split bucket: gets each page of the records that all groups are about to have, and may
-    /// change them or add some. Any group may have missed the background work that those called for. `id` is random.
+    /// After a rescue of a split bucket: gets each page of the shared records that all groups are about to have, and
+    /// may change them or add some. Any group may have missed the background work that those records called for. `id`
+    /// is random.
     fn on_rescue(&self, _shared: &mut BTreeMap<Name, Bytes>, _id: u64) {}
 
     /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
     ///
-    /// An error takes back all that was done since the last [`Tx::settle`]. So does an abort by the driver, which drops
+    /// An error rolls back all that was done since the last [`Tx::settle`]. So does an abort by the driver, which drops
     /// the future at any `await`. The future may wait for nothing but `tx`.
     fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> impl Future<Output = Result<()>>;
 
-    /// Appends the reply that stands for what an error or an abort has taken back.
+    /// Appends the reply for the operations that an error or an abort has rolled back.
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
 
-    /// Does a bounded piece of its background work, after each piece of the expiry sweep; true if more is due at once.
-    /// It should read nothing while nothing is due, and keeps its progress in [`Tx::memo`].
+    /// Does a bounded piece of the language's background work, after each piece of the expiry sweep; true if more is
+    /// due at once. It should read nothing while nothing is due, and keeps its progress in [`Tx::memo`].
     fn sweep(self: Rc<Self>, _tx: Rc<Tx>) -> impl Future<Output = bool> {
         std::future::ready(false)
     }
 
-    /// Deletes some of the records that it has [noted](Tx::note_trim), and stops soon after [`Tx::work_done`] has
-    /// reached `work_max`. True if it must be called again. It may touch only the records under the trim's id.
+    /// Deletes some of the records of a [noted](Tx::note_trim) trim, and stops soon after [`Tx::work_done`] has reached
+    /// `work_max`. True if it must be called again. It may touch only the records under the trim's id.
     fn sweep_trim(self: Rc<Self>, _tx: Rc<Tx>, _trim: Trim, _work_max: usize) -> impl Future<Output = bool> {
         std::future::ready(false)
     }

@@ -17,11 +17,11 @@ pub enum Mutant {
     FeedLacksExpiry,
     /// Old records of the feed are deleted, and cursors before them stay valid.
     FeedFloorStays,
-    /// A page of the feed that is cut short passes for the last one.
+    /// A page of the feed that is cut short is taken for the last one.
     FeedPageSkipsRest,
     /// A watch that resumes within a pipeline gets its earlier changes again.
     WatchRepeatsEntries,
-    /// A backup is its pages, without the feed of the time that they took.
+    /// A backup has only its pages, without the feed of the time that they took.
     BackupEndsAtFirstMark,
     /// A restore's batch is written again after later ones.
     LateLoadApplies,
@@ -41,7 +41,7 @@ pub enum Mutant {
     WaitsInHeldGroup,
     /// A leader confirms a reader's lock without asking its followers.
     ConfirmsAlone,
-    /// A home commits a transaction whose lock it has lost.
+    /// A primary participant commits a transaction whose lock it has lost.
     DecideWithoutLock,
     /// A mark has a revision that all groups have passed, and not one above all.
     MarkWithoutLocks,
@@ -51,13 +51,13 @@ pub enum Mutant {
     MovedBeforeCommit,
     /// A job within one group writes a slot that a transaction has locked.
     WritePassesLock,
-    /// The same for a read.
+    /// A job within one group reads a slot that a transaction has locked exclusively.
     ReadPassesLock,
     /// The expiry sweep deletes a key that a transaction has locked.
     SweepPassesLock,
     /// A transaction's revision follows that of its first group alone.
     OwnRevisionOnly,
-    /// A lock that was lost and granted again passes for the first one.
+    /// A lock that was lost and granted again is taken for the first one.
     TicketUnchecked,
     /// A group prepares a transaction whose lock it has lost.
     PrepareWithoutLock,
@@ -69,7 +69,7 @@ pub enum Mutant {
     ReaderUnconfirmed,
     /// A decision is told before it is committed.
     ToldBeforeCommit,
-    /// A home tells the others of an old decision, although no majority may have it.
+    /// A primary participant resends an old decision, although no majority may have it.
     TellsUnconfirmed,
     /// A group that a transaction has only read keeps its revision.
     RevisionNotRaised,
@@ -83,7 +83,7 @@ pub enum Mutant {
     RunningIsAborted,
     /// A deposed leader says that a transaction is aborted.
     AbortUnconfirmed,
-    /// A prepared lock lapses like any other.
+    /// A prepared lock expires like any other.
     PreparedLapses,
     /// A transaction stores expiries in the time of another group.
     TimeUntranslated,
@@ -159,9 +159,9 @@ impl Mutant {
         Self::BackupEndsAtFirstMark,
         Self::LateLoadApplies,
     ];
-    /// One scenario catches these.
+    /// One scenario of the simulator catches these.
     pub const OF_TRIMS: [Self; 3] = [Self::TrimmedMemberFound, Self::ReaddedMemberSwept, Self::TrimSweptOnce];
-    /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
+    /// Bugs that need a rare order of events are not listed here, but staged in `src/tests/`.
     pub const OF_SPLIT_BUCKETS: [Self; 42] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,

@@ -1,8 +1,8 @@
-//! The script cache. Texts are kept in two separate pools (shelves), so a flood of EVALs evicts nothing that SCRIPT
-//! LOAD has stored.
+//! The script cache. Texts are kept on two separate *shelves*, so a flood of EVALs evicts nothing that SCRIPT LOAD has
+//! stored.
 //!
 //! Each group of a split bucket has a cache of its own, so a new script needs no other group. Only a flush locks all
-//! slots. `groups/coordinator/copies.rs` copies scripts between the groups.
+//! slots. `coordinator/commit/script_copies.rs` copies scripts between the groups.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -19,14 +19,14 @@ use crate::tx::walk::Walk;
 
 pub use crate::model::script_records::{SHA_BYTES, Shelf};
 
-/// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
+/// How many texts are kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
 pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
 
 /// The SHA-1s that a transaction's job has not found in its first group.
 #[derive(Default)]
 pub(crate) struct Misses(pub RefCell<BTreeSet<Bytes>>);
 
-/// A text that the job's group has. `sha` is in lower case.
+/// Looks a script up in the cache of the job's group. `sha` is in lower case.
 pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     if sha.len() != SHA_BYTES {
         return None;
@@ -47,7 +47,8 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     Some((shelf, record.slice(1..)))
 }
 
-/// A text that any group has. `key` is one that the job uses. An error ends the job, and it runs again.
+/// Looks a script up in the caches of all groups. `key` is any key that the job uses. An error ends the job, and it
+/// runs again as a transaction.
 pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Option<Bytes>> {
     let found = find(tx, sha).await;
     if found.is_none() && sha.len() == SHA_BYTES && has_cache_per_group(tx) && !has_flushed(tx) && !tx.is_alone() {
@@ -58,7 +59,7 @@ pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Op
     Ok(found.map(|(_, text)| text))
 }
 
-/// Stores a text that is not on this shelf. `key` and errors are as for [`find_anywhere`].
+/// Stores a text that is not yet on this shelf. `key` and errors are as for [`find_anywhere`].
 pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<&[u8]>) -> Result<()> {
     if !has_cache_per_group(tx) || tx.is_alone() {
         shelve(tx, shelf, sha, text).await;
@@ -104,10 +105,11 @@ pub(crate) async fn take_writes(tx: &Tx, writes: &mut Vec<Write>) {
 }
 
 impl Script {
-    /// A copy for another group.
+    /// Reads a script in order to copy it to another group.
     pub(crate) async fn read(tx: &Tx, sha: Bytes) -> Option<Self> {
         let (shelf, text) = find(tx, &sha).await?;
-        // A rescue may have lost a flush that other groups have. It has raised the revisions above that one's.
+        // A rescue may have lost a flush that other groups have. It has raised the revisions above that flush's, so
+        // they accept the copy.
         let flushed = last_flush(tx).await.max(tx.state().revision_min());
         Some(Self {
             sha,
@@ -117,7 +119,7 @@ impl Script {
         })
     }
 
-    /// False if it has been flushed on its way.
+    /// Stores the script in this group. False if the cache was flushed while the script was on its way.
     pub(crate) async fn store(&self, tx: &Tx) -> bool {
         if self.flushed < last_flush(tx).await {
             return false;

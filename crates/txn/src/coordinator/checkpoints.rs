@@ -1,8 +1,9 @@
 //! Brings all groups to one revision without a lock, to begin a watch or to make a [`Checkpoint`].
 //!
-//! A checkpoint takes three steps. All groups close a revision, its *start*. Only then are they asked for their
-//! revisions: none has reached the next higher one, its *since*, before the start was closed. At last all rise to that,
-//! so that whatever they hand out from then on has this checkpoint.
+//! A checkpoint takes three steps. First, all groups *close* a revision, the checkpoint's `start`: they will make no
+//! further change at or below it. Only then are they asked for their revisions, and `since` is one above the highest,
+//! so no group had reached it before `start` was closed. Last, all groups raise their revisions to `since`, so that the
+//! checkpoint applies to every revision that they hand out from then on.
 
 use crate::coordinator::task::Link;
 use crate::model::feed::calls::{Checkpoint, Opening, Refusal};
@@ -12,9 +13,9 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::{Reply, Request};
 
-/// The pause while a writer's lock keeps a revision open, in milliseconds. It doubles up to the next one.
+/// The first pause while a writer's lock keeps a revision open, in milliseconds. It doubles up to [`UNSERVED_MS`].
 const LOCKED_MS: u64 = 2;
-/// The pause after a group has not served, so that the others are not asked in a loop.
+/// The pause after a group has failed to answer, so that the others are not asked in a busy loop.
 const UNSERVED_MS: u64 = 200;
 
 pub(crate) enum AlignError {
@@ -23,18 +24,18 @@ pub(crate) enum AlignError {
     Refused(Refusal),
 }
 
-/// See [`Call::Open`](crate::model::feed::calls::Call::Open).
+/// See [`Call::Open`](crate::feed::Call::Open).
 pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, AlignError> {
     let keep = Alignment {
         kept_ms,
         ..Alignment::default()
     };
     let mut all = close(link, ask(link, keep).await?).await?;
-    // Groups never merge, so this one has handed out all revisions.
+    // Groups never merge, so the only group has handed out all revisions, in the order of time.
     if link.map().ranges().count() == 1 {
         return Ok(Opening::at(all.closed));
     }
-    // The feed is new, or has lost what the last checkpoint needs.
+    // The feed is new, or no longer reaches back to the last checkpoint's start.
     if all.latest.start < all.floor {
         all = checkpoint(link, all).await?;
     }
@@ -44,7 +45,7 @@ pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, AlignErro
     })
 }
 
-/// See [`Call::Rewind`](crate::model::feed::calls::Call::Rewind).
+/// See [`Call::Rewind`](crate::feed::Call::Rewind).
 pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, AlignError> {
     match link.call(link.map().group_of(0), &Request::Rewind(revision)).await {
         Some(Reply::Checkpoint(checkpoint)) if checkpoint.since <= revision => Ok(checkpoint),
@@ -52,7 +53,7 @@ pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, Ali
     }
 }
 
-/// Makes a checkpoint, unless another node has just begun one. If it fails, the group asks again.
+/// Makes a checkpoint, unless the rate limit forbids it. If this fails, the group that wanted it asks again.
 pub(crate) async fn in_turn(link: &Link) -> Result<(), AlignError> {
     if link.call(link.map().group_of(0), &Request::Turn).await == Some(Reply::Done) {
         let all = close(link, ask(link, Alignment::default()).await?).await?;
@@ -61,7 +62,7 @@ pub(crate) async fn in_turn(link: &Link) -> Result<(), AlignError> {
     Ok(())
 }
 
-/// Sees to it that a watch from a revision that is handed out next shows no change that is already over.
+/// Makes sure that a watch from any revision that is handed out from now on replays no change made before now.
 pub(crate) async fn cover_all(link: &Link) -> Result<(), AlignError> {
     let mut all = close(link, ask(link, Alignment::default()).await?).await?;
     if all.extended().is_none() {
@@ -75,7 +76,7 @@ pub(crate) async fn cover_all(link: &Link) -> Result<(), AlignError> {
 }
 
 impl GroupRevisions {
-    /// The latest checkpoint with a later start, if nothing has changed since its own.
+    /// The latest checkpoint with its start moved up to `closed`. `None` if something has changed since its start.
     fn extended(&self) -> Option<Checkpoint> {
         (self.changed <= self.latest.start).then_some(Checkpoint {
             start: self.latest.start.max(self.closed),
@@ -109,7 +110,7 @@ async fn checkpoint(link: &Link, all: GroupRevisions) -> Result<GroupRevisions, 
     Ok(all)
 }
 
-/// Goes on until all groups have closed the highest revision that one of them had.
+/// Raises the groups until all have closed the highest revision that one of them had.
 async fn close(link: &Link, mut all: GroupRevisions) -> Result<GroupRevisions, AlignError> {
     let rise = Alignment {
         revision_min: all.revision,

@@ -1,7 +1,8 @@
 //! Answers the feed's [`Call`]s for a split bucket, so that watchers, backups and restores know nothing of groups.
 //!
 //! A mark is a transaction over all slots, so watchers make none. A read merges the groups' feeds by revision, and
-//! hands on what all have closed. A cursor for pages is the first slot of a group and a name, so it outlasts splits.
+//! returns the revisions that all groups have closed. A cursor for pages is the first slot of a group and a name, so it
+//! stays valid across splits.
 
 use std::rc::Rc;
 
@@ -29,11 +30,12 @@ use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// The pause before a group is asked again, in milliseconds.
 const AGAIN_MS: u64 = 5;
-/// A read that has waited lets changes gather for so long for each group, since it costs an entry in each.
+/// After a read has waited, it lets changes gather for this many milliseconds per group, because each read costs a log
+/// entry in every group.
 const GATHER_MS: u64 = 1;
 const GATHER_MS_MAX: u64 = 100;
 
-/// `Ok(None)`: it is to be tried again.
+/// The reply to a call; `Ok(None)` if the call is to be tried again.
 type Attempt = Result<Option<Vec<u8>>, Refusal>;
 
 impl CoordinatorTask {
@@ -99,7 +101,7 @@ async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     opening.map_or_else(after_failure, |opening| encoded(|out| opening.encode(out)))
 }
 
-/// Commits a transaction over all slots, which keeps the feed on.
+/// Commits an empty transaction over all slots, which turns the feed on or renews it.
 async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
     let (all, reads) = (SlotRange::ALL.into(), Reads::default());
     let locks = coordinator.lock(&all, LockMode::Exclusive, &reads).await?;
@@ -136,9 +138,9 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     })
 }
 
-/// What all groups have after a revision.
+/// The feed records of all groups after some revision.
 struct Tails {
-    /// The highest of any group.
+    /// The highest revision of any group.
     revision: u64,
     closed: u64,
     records: Vec<Record>,
@@ -221,7 +223,8 @@ async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tail
     Ok(Some(all))
 }
 
-/// Makes one entry of all that have one revision. Unrelated jobs of two groups may share it.
+/// Sorts the records, and chains all that have the same revision into one entry. Unrelated jobs of two groups may share
+/// a revision.
 fn merged(mut records: Vec<Record>) -> Option<Vec<Record>> {
     records.sort_by_key(|record| (record.position.revision, record.position.is_of_transaction()));
     for equal in records.chunk_by_mut(|a, b| a.position.revision == b.position.revision) {

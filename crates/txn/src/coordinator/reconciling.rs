@@ -1,8 +1,8 @@
-//! Makes the groups agree again after a rescue, on their [shared records](crate::groups::shared) and their flushes. A
-//! rescued group is *unaligned* until then: it serves no client, so no shared record changes meanwhile.
+//! Makes the groups agree again after a rescue, on their [shared records](crate::participant::shared_records) and their
+//! flushes. A rescued group is *unaligned* until then: it serves no client, so no shared record changes meanwhile.
 //!
-//! Each page of the records is a transaction over all slots, and the last one aligns the groups. The groups with the
-//! highest stamp are the sources.
+//! Each page of the records is a transaction over all slots, and the last one aligns the groups. The records are taken
+//! from the groups with the highest stamp, the *sources*.
 
 use std::collections::BTreeMap;
 
@@ -21,23 +21,25 @@ use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request, SHARED_PAGE_BYTES_MAX};
 use crate::state::held_locks::{GroupGrant, HeldLocks};
 
-/// After so many failures in a row the errand ends, and the group has it again.
+/// After this many failures in a row the task ends. The group then asks for the recovery action again.
 const FAILURES_MAX: usize = 20;
-/// The pages of all groups together have about so many bytes at most.
+/// The size limit for one page of all groups together, roughly.
 const PAGES_BYTES_MAX: usize = 16 << 20;
 
 pub(crate) type SharedRecords = BTreeMap<Name, Bytes>;
 
-/// What one group has within the bounds of a page.
+/// One group's shared records within the bounds of a page.
 struct GroupPage {
     stamp: u64,
     is_unaligned: bool,
     pub records: SharedRecords,
 }
 
-/// The errand of an unaligned group. Only the lowest of those goes ahead. The map has yet to show the `children`.
+/// Reconciles on behalf of the unaligned `group`, unless a group with lower slots is unaligned too. `children` are the
+/// new groups that the map does not show yet.
 pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNumber, children: &[GroupNumber]) {
-    // A child may serve although its parent has forgotten that, and must not serve the same slots again.
+    // A child may be serving although a rescue has made its parent forget that. The parent must not serve the same
+    // slots again.
     let replies = link.call_all(children.iter().map(|child| (*child, Request::Serves)));
     if replies.await.iter().any(|reply| *reply != Some(Reply::Busy)) {
         return;
@@ -48,7 +50,7 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
             return;
         }
     }
-    // Clients wait for it, so it goes before all of them.
+    // Clients wait for reconciling, so it counts as the oldest transaction in all lock queues.
     let mut coordinator = Coordinator::new(link.clone(), Some(0));
     let (mut from, mut last_eras, mut failures) = (Name::new(), Vec::new(), 0);
     while failures < FAILURES_MAX {
@@ -82,7 +84,8 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
     }
 }
 
-/// One for each grant, and the name at which the next page begins. `None` if a group has not answered.
+/// Reads a page from each locked group, and returns the name at which the next page begins. `None` if a group has not
+/// answered.
 async fn read_page(
     coordinator: &mut Coordinator,
     locks: &HeldLocks,
@@ -129,7 +132,8 @@ fn newest_stamp(all: &[GroupPage]) -> u64 {
     stamps.take(counted).max().unwrap_or(0)
 }
 
-/// A source that was not rescued is complete. Only if there is none, all sources together make up the records.
+/// The records that all groups are to have. A source that was not rescued is complete. Only if there is none are the
+/// records of all sources united.
 fn newest(all: &[GroupPage]) -> SharedRecords {
     let stamp = newest_stamp(all);
     let mut sources = Vec::from_iter(all.iter().filter(|held| held.stamp == stamp));
@@ -155,7 +159,7 @@ fn effects(locks: &HeldLocks, all: &[GroupPage], wanted: &SharedRecords, is_last
         if !active(Mutant::SharedUnreconciled) {
             share.writes = difference(&held.records, wanted);
         }
-        // Until the last page the group has a mix of two states, and must be no source after another rescue.
+        // Until the last page the group has a mix of two states, so it must not be a source after another rescue.
         if !is_last && held.stamp != stamp {
             share.writes.push((names::STAMP, None));
         }

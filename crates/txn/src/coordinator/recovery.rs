@@ -1,5 +1,5 @@
-//! What a group's leader finishes: the transactions in its ledger whose coordinators have gone silent, the copies
-//! that it keeps for new groups, and what a rescue has lost.
+//! Runs a group's recovery actions: finishes transactions whose coordinators have gone silent, releases retained
+//! copies, and restores what a rescue has lost.
 
 use std::rc::Rc;
 
@@ -16,12 +16,12 @@ use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
 use crate::state::group::recovery_action::RecoveryAction;
 
-/// A parent asks so often whether it may delete a copy, in milliseconds.
+/// How often a parent asks whether it may delete a retained copy, in milliseconds.
 const RELEASE_MS: u64 = 500;
 
 impl CoordinatorTask {
-    /// Makes one attempt. If that fails, `group` has the errand again soon. `children` are the founded groups of the
-    /// splits that are under way.
+    /// Makes one attempt at a recovery action. If that fails, `group` soon asks for the action again. `children` are
+    /// the founded groups of the splits that are under way.
     pub fn recovery(
         map: Rc<Map>,
         context: JobContext,
@@ -60,7 +60,8 @@ impl CoordinatorTask {
                 drop(link.call(group, &Request::Forget(txn)).await)
             }
             RecoveryAction::Tell { txn, others } => {
-                // The errand comes from the leader's memory, where a decision stands before it is committed.
+                // The action comes from the leader's memory, where a decision shows before it is committed. So confirm
+                // it first.
                 let outcome = Request::Outcome(txn);
                 if active(Mutant::TellsUnconfirmed) || link.call(group, &outcome).await == Some(Reply::Done) {
                     tell_commit(&link, txn, group, &others).await;

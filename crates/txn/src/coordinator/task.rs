@@ -1,7 +1,7 @@
-//! A routine: a coroutine without a runtime that calls groups, and waits for their answers or for time.
+//! A coordinator task: a coroutine without a runtime that calls groups, and waits for their answers or for time.
 //!
-//! Its driver calls [`Routine::go_on`] at the start, after each answer and at [`Routine::due_ms`], and acts on the
-//! reports. It must give every call an answer or a failure by its timeout.
+//! Its driver calls [`CoordinatorTask::advance`] at the start, after each answer and at [`CoordinatorTask::due_ms`],
+//! and acts on the reports. It must give every call an answer or a failure by its timeout.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -20,36 +20,37 @@ use crate::model::names::mixed;
 use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
 
-/// How long a call may take unless the routine knows better, in milliseconds: an election and a commit.
+/// The default timeout of a call, in milliseconds: enough for an election and a commit.
 pub(crate) const TIMEOUT_MS: u64 = 5_000;
 /// The longest pause between two pages of background work, in microseconds. Writers get ahead of a split meanwhile.
 const PAUSE_US_MAX: u64 = 16_000;
 
-/// A call to make.
+/// A call that the driver is to send to a group.
 #[derive(Debug)]
 pub struct Outgoing {
-    /// For [`Routine::on_answer`]; `None` if nobody waits.
+    /// The number to pass to [`CoordinatorTask::on_answer`]; `None` if the task does not wait for the answer.
     pub number: Option<u32>,
     pub group: GroupNumber,
     pub job: Job,
-    /// How long it may wait for a signal. That does not count for the timeout.
+    /// How long the job may wait for a signal at the leader. That does not count towards the timeout.
     pub wait_ms: u64,
     pub timeout_ms: u64,
-    /// Among those that wait, it ranks by when the routine's client began to.
+    /// In the leader's queue of waiters, the call ranks by when the task's client began to wait, not by its own
+    /// arrival.
     pub has_rank_of_client: bool,
-    /// The routine can do without the answer, so the call should fail at once if the group seems to be down.
+    /// The task can do without the answer, so the call should fail at once if the group seems to be down.
     pub is_optional: bool,
 }
 
-/// What a routine tells its driver.
+/// What a task tells its driver.
 #[derive(Debug)]
 pub enum Report {
     Call(Outgoing),
     /// This group has no slot from this one on.
     Narrowed(GroupNumber, u16),
-    /// From now on the job may take effect (true), or it has turned out that it did not.
+    /// From now on the job may take effect (true), or it has turned out that it did not (false).
     InDoubt(bool),
-    /// For the client. The routine may go on.
+    /// The replies for the client. The task may still have work to do.
     Answer(Replies),
     /// A channel and a message.
     Published(Bytes, Bytes),
@@ -57,7 +58,8 @@ pub enum Report {
     Median(u16),
     /// No split would help: this slot has nearly all of the group's bytes.
     Indivisible(u16),
-    /// The bucket has a size, and a split would leave one half with far more of the bytes than of the slots.
+    /// The bucket has a size limit, and a split would leave one half with a far larger share of the bytes than of the
+    /// slots.
     Uneven,
     /// The new group serves.
     Split,
@@ -68,7 +70,7 @@ pub struct CoordinatorTask {
     link: Link,
 }
 
-/// What a routine sees of its node.
+/// A task's link to its node: the clock, the map, and calls to groups.
 #[derive(Clone)]
 pub(crate) struct Link(Rc<RefCell<TaskState>>);
 
@@ -76,14 +78,14 @@ pub(crate) struct TaskState {
     /// The node's monotonic clock.
     pub now_ms: u64,
     pub map: Rc<Map>,
-    /// As of the routine's start.
+    /// The context as of the task's start. Only the wall clock is kept up to date.
     pub context: JobContext,
     /// The client has gone or was told of a failure, so nothing may be committed any more.
     pub is_cancelled: bool,
     reports: Vec<Report>,
-    /// The calls that it waits for, each with its reply or failure once there is one.
+    /// The calls that the task waits for, each with its reply or failure once there is one.
     answers: BTreeMap<u32, Option<Option<Reply>>>,
-    /// What its job holds in memory.
+    /// What the task's job holds in memory.
     pub held_bytes: usize,
     calls: u32,
     draws: u64,
@@ -117,7 +119,7 @@ impl CoordinatorTask {
         Self { future, link }
     }
 
-    /// Runs it until it waits. `wall_ms` is the calendar.
+    /// Runs the task until it waits or ends. `now_ms` is the node's monotonic clock, and `wall_ms` its wall clock.
     pub fn advance(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
         {
             let state = &mut *self.link.state();
@@ -130,14 +132,14 @@ impl CoordinatorTask {
         std::mem::take(&mut self.link.state().reports)
     }
 
-    /// `None` if the call has failed. It may still run.
+    /// Delivers the replies to a call. `None` means that the call has failed; it may still take effect.
     pub fn on_answer(&mut self, number: u32, replies: Option<&Replies>) {
         if let Some(answer) = self.link.state().answers.get_mut(&number) {
             *answer = Some(replies.and_then(|replies| Reply::from_bytes(&replies.0)));
         }
     }
 
-    /// Sets how fast it reads and copies, if it is a split or a measurement. By default it takes no pause.
+    /// Sets how fast a split or a measurement reads and copies. By default it takes no pause.
     pub fn set_pace(&mut self, bytes_per_second: u64) {
         self.link.state().bytes_per_second = bytes_per_second.max(1);
     }
@@ -146,12 +148,12 @@ impl CoordinatorTask {
         self.link.state().held_bytes
     }
 
-    /// Unless it is [in doubt](Report::InDoubt), its job will not take effect.
+    /// Cancels the task. Unless its job is [in doubt](Report::InDoubt), the job will not take effect.
     pub fn cancel(&mut self) {
         self.link.state().is_cancelled = true;
     }
 
-    /// When it is to go on without an answer.
+    /// When the task must be advanced even if no answer has come.
     pub fn due_ms(&self) -> u64 {
         self.link.state().due_ms
     }
@@ -174,7 +176,7 @@ impl TaskState {
 }
 
 impl Link {
-    /// Must not be held over an `await`.
+    /// The borrow must not be held over an `await`.
     pub(crate) fn state(&self) -> RefMut<'_, TaskState> {
         self.0.borrow_mut()
     }
@@ -201,12 +203,12 @@ impl Link {
         self.state().reports.push(report);
     }
 
-    /// Makes a call, and answers its number.
+    /// Sends a call, and returns its number for [`Self::answer`].
     pub(crate) fn send(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
         self.begin_call(group, request, wait_ms, timeout_ms, false)
     }
 
-    /// The same for an [optional](Outgoing::is_optional) call.
+    /// Like [`Self::send`], for an [optional](Outgoing::is_optional) call.
     pub(crate) fn send_optional(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
         self.begin_call(group, request, wait_ms, timeout_ms, true)
     }
@@ -239,7 +241,7 @@ impl Link {
         self.tell_all([group], request);
     }
 
-    /// The same for several groups. Their calls share the memory of one job.
+    /// Like [`Self::tell`], for several groups. Their calls share the memory of one job.
     pub(crate) fn tell_all(&self, groups: impl IntoIterator<Item = GroupNumber>, request: &Request) {
         let job = request.job();
         for group in groups {
@@ -255,7 +257,7 @@ impl Link {
         }
     }
 
-    /// `None` if the call has failed.
+    /// Waits for the reply to a call; `None` if the call has failed.
     pub(crate) async fn answer(&self, number: u32) -> Option<Reply> {
         self.until(|state| state.has_answer(number)).await;
         self.state().answers.remove(&number).flatten().flatten()
@@ -279,7 +281,7 @@ impl Link {
         replies
     }
 
-    /// Waits until one of these calls has ended, or the routine is cancelled. Their replies are dropped.
+    /// Waits until one of these calls has ended, or the task is cancelled. Their replies are dropped.
     pub(crate) async fn any(&self, numbers: &[u32]) {
         (self.until(|state| state.is_cancelled || numbers.iter().any(|number| state.has_answer(*number)))).await;
         numbers
@@ -287,7 +289,7 @@ impl Link {
             .for_each(|number| _ = self.state().answers.remove(number));
     }
 
-    /// Waits until all these calls have ended (true), or for so long (false).
+    /// Waits until all these calls have ended (true), or until `ms` have passed (false).
     pub(crate) async fn end_within(&self, numbers: &[u32], ms: u64) -> bool {
         let until_ms = self.now_ms().saturating_add(ms);
         poll_fn(|_| {
@@ -313,7 +315,7 @@ impl Link {
         .await;
     }
 
-    /// With 0 it lets the node do other things.
+    /// Waits for `ms`. With 0 it only yields, so that the node can do other things.
     pub(crate) async fn sleep(&self, ms: u64) {
         let (until_ms, mut has_stopped) = (self.now_ms().saturating_add(ms), false);
         poll_fn(|_| {
@@ -327,7 +329,7 @@ impl Link {
         .await;
     }
 
-    /// Waits until a page of so many bytes has taken its time at [the pace](Routine::set_pace). No lock may be held.
+    /// Waits until a page of `bytes` has taken its time at [the pace](CoordinatorTask::set_pace). No lock may be held.
     pub(crate) async fn keep_pace(&self, bytes: u64) {
         let pause_ms = {
             let state = &mut *self.state();
@@ -340,7 +342,7 @@ impl Link {
         }
     }
 
-    /// A group has said where its slots end.
+    /// Reports that a group's slots end at `end`, and waits for the map to follow.
     pub(crate) async fn on_moved(&self, group: GroupNumber, end: u16) {
         self.report(Report::Narrowed(group, end));
         self.await_map().await;

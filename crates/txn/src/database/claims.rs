@@ -17,7 +17,8 @@ fn id_of(call: CallId) -> u64 {
 }
 
 impl Database {
-    /// A call will not run again, since its client has gone. True if it has claims, which the next sweep ends.
+    /// Reports that a call will not run again, because its client has gone. True if the call has claims; the next sweep
+    /// ends them.
     pub fn on_cancelled(&self, call: CallId) -> bool {
         let state = &mut *self.tx.state();
         let Some(group) = state.scope.group_mut() else {
@@ -34,8 +35,8 @@ impl Database {
 }
 
 impl State {
-    /// A blocking job within the group has ended. If its turn has come and it is held up, it claims its keys until it
-    /// runs through. Adds the signals of those who may go on.
+    /// Updates the claims when a blocking job within one group has run. If it was woken for an element and then met a
+    /// lock, it claims its keys until it gets through. Adds the signals that wake the clients behind it.
     pub(crate) fn keep_turn(
         &mut self,
         call: CallId,

@@ -40,7 +40,7 @@ impl Languages {
         self
     }
 
-    /// Every database has the feed's, and that in which groups are coordinated.
+    /// Adds the two languages that every database has: that of the feed, and that of coordinator tasks.
     pub(crate) fn with_builtin(self) -> Self {
         if self.has(FEED_LANGUAGE) && self.has(GROUP_LANGUAGE) {
             self
@@ -49,7 +49,7 @@ impl Languages {
         }
     }
 
-    /// Takes a job from another node; `None` if it is malformed, or in an unknown language.
+    /// Validates a job from another node; `None` if it is malformed, or in an unknown language.
     pub fn check(&self, job: Job) -> Option<Job> {
         let language = self.find(job.language())?;
         if job.body().is_empty() {
@@ -63,7 +63,7 @@ impl Languages {
         self.find(id).is_some()
     }
 
-    /// The languages of a group, whose records only one of them understands.
+    /// Keeps only one language. A group gets just that one, because no other understands its records.
     pub fn only(&self, id: LanguageId) -> Self {
         Self(self.0.iter().filter(|known| known.id == id).cloned().collect())
     }

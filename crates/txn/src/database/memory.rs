@@ -14,19 +14,19 @@ use crate::model::names::Name;
 use crate::model::page::{Page, Range};
 use crate::model::step::{Done, Ending, Given, Step};
 
-/// A group in memory.
+/// A group whose records are a map in memory.
 #[derive(Debug)]
 pub struct Memory {
     pub records: BTreeMap<Name, Bytes>,
-    /// For the next job. Only the seed changes by itself.
+    /// The context of the next job. Only the seed changes by itself.
     pub moment: JobContext,
     /// Pages are cut to this length, as a store may cut them.
     pub page_records_max: u32,
-    /// How many gets and scans it has served.
+    /// How many gets and scans have been served.
     pub reads: usize,
     /// How often jobs have paused.
     pub pauses: usize,
-    /// The next job is aborted after so many steps, with [`Memory::ABORT`].
+    /// The next job is aborted after this many steps, with [`Memory::ABORT`].
     pub abort_after: Option<usize>,
     /// A get of one of these records aborts its job.
     pub corrupt: BTreeSet<Name>,
@@ -98,7 +98,7 @@ impl Memory {
         self.drive()
     }
 
-    /// For what it tells of the sweep.
+    /// The database, for its reports on the sweep and on locks.
     pub fn database(&self) -> &Database {
         &self.database
     }

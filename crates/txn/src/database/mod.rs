@@ -1,4 +1,4 @@
-//! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and
+//! The executor. It runs one job at a time: looks for the job's stored answer, lets the job's language run it, and
 //! collects its writes.
 
 pub(crate) mod claims;
@@ -33,11 +33,11 @@ use crate::state::group::recovery_action::RecoveryAction;
 use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
 use crate::tx::{Tx, size};
 
-/// A lane that is forgotten costs one read.
+/// The size limit of the cache `Database::numbers`. A lane that is dropped from it costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
 
-/// Runs the jobs of one group, for one term of its leader. It remembers what it has written: the driver must log every
-/// [`Done`], or drop the database.
+/// Runs the jobs of one group, for one term of its leader. The database assumes that its writes take effect, so the
+/// driver must log every [`Done`], or drop the database.
 pub struct Database {
     languages: Languages,
     pub(crate) tx: Rc<Tx>,
@@ -46,7 +46,8 @@ pub struct Database {
     call: Option<RunningCall>,
     /// The running job, if it is a client's that blocks to take an element.
     blocking: Option<Job>,
-    /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
+    /// Caches the call number of the stored answer, by caller and lane. A call with a higher number is new, so its
+    /// answer need not be read.
     numbers: BTreeMap<(u64, u32), u64>,
 }
 
@@ -57,7 +58,7 @@ struct RunningCall {
 }
 
 impl Database {
-    /// It reads the root with its first job.
+    /// Reads nothing yet: the first job loads the root.
     pub fn new(languages: Languages) -> Self {
         Self {
             tx: Tx::new(languages.trim_sweepers()),
@@ -73,7 +74,7 @@ impl Database {
         &self.languages
     }
 
-    /// Begins a job that this node has made, or has checked. `go_on(Given::Nothing)` follows.
+    /// Begins a job that this node has made or checked. The driver then calls `advance(Given::Nothing)`.
     pub fn begin(&mut self, call: CallId, job: &Job, context: JobContext) {
         let language = self
             .languages
@@ -103,17 +104,18 @@ impl Database {
         self.tx.state().write_set.is_unchecked = true;
     }
 
-    /// In a split bucket: what the group's leader should see to.
+    /// In a split bucket: takes the recovery actions that the group's leader should run.
     pub fn take_recovery_actions(&mut self) -> Vec<RecoveryAction> {
         self.tx.state().take_recovery_actions()
     }
 
-    /// In a whole bucket: see [`Tx::estimate_size`].
+    /// In an unsplit bucket: the last value given to [`Tx::estimate_size`].
     pub fn estimated_bytes(&self) -> u64 {
         self.tx.state().estimated_bytes
     }
 
-    /// In a split bucket: the size of the group's keys, unless it is being counted or some have just left.
+    /// In a split bucket: the size of the group's keys. `None` while it is being counted, or while an orphaned range is
+    /// being deleted.
     pub fn group_bytes(&self) -> Option<u64> {
         let state = self.tx.state();
         let is_settled = state
@@ -123,7 +125,7 @@ impl Database {
         state.root.bytes.filter(|_| is_settled)
     }
 
-    /// In a split bucket: how many transactions have locks in the group.
+    /// In a split bucket: how many transactions hold or wait for locks in the group.
     pub fn lock_count(&self) -> usize {
         self.tx.state().scope.group().map_or(0, |group| group.locks.len())
     }
@@ -149,25 +151,26 @@ impl Database {
         Step::Done(self.finish(ending))
     }
 
-    /// Ends the job: what it has not settled is taken back, and answered with this error.
-    /// `go_on(Given::Nothing)` follows.
+    /// Ends the job: what it has not settled is rolled back, and answered with this error. The driver then calls
+    /// `advance(Given::Nothing)`.
     pub fn abort(&mut self, error: Error) {
         if let Some(running) = &mut self.running {
             *running = Box::pin(std::future::ready(Err(error)));
         }
     }
 
-    /// Called before an abort because the store has found this record corrupt.
+    /// Reports that the store has found this record corrupt. The driver calls it before it aborts the job.
     pub fn note_corrupt(&mut self, name: Name) {
         self.tx.state().trims.on_corrupt(name);
     }
 
-    /// The name of the key's head, to load it early. It is a guess until the first job has run.
+    /// The name of the key's head, so that the driver can prefetch it. The name depends on the root, so it is only a
+    /// guess until the first job has run.
     pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
         self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
     }
 
-    /// See [`Language::later_keys`].
+    /// See [`Language::later_keys`](crate::Language::later_keys).
     pub fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
         let language = self.languages.find(job.language());
         language.map(|language| language.later_keys(job)).unwrap_or_default()
@@ -218,7 +221,7 @@ impl Database {
             writes.push((names::ROOT, Some(state.root.encode())));
         }
         let is_timed_out = !write_set.waits.is_empty();
-        // A pipeline just ends early.
+        // A pipeline that has some replies just ends early. Only a job without any is blocked or redirected.
         let obstacle = write_set.obstacle.filter(|_| write_set.replies.is_empty());
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
@@ -299,7 +302,8 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
     is_more |= !eviction::make_room_in_background(&tx).await;
-    // A language works by the shared records, such as which items expire.
+    // A language's background work depends on the shared records, which say for instance which items expire. After a
+    // rescue they may be out of date.
     if !tx.state().awaits_reconciling() {
         is_more |= languages.sweep(&tx).await;
     }

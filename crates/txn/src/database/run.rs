@@ -16,7 +16,7 @@ use crate::mutants::{Mutant, active};
 use crate::participant::open;
 use crate::tx::Tx;
 
-/// It ends with `None` if the replies are in the draft. An error aborts the job.
+/// A running job. It yields `None` if its replies are in the write set. An error aborts the job.
 pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
 pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
@@ -60,7 +60,8 @@ fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
     is_foreign
 }
 
-/// Reads the root, once in a term. An abort goes back to here at most.
+/// Prepares the state for a job, and loads the root if this is the first job of the term. It settles, so an abort does
+/// not roll this back.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     if tx.state().stored_root.is_none() {
         let root = match tx.get(&names::ROOT).await {

@@ -6,7 +6,7 @@ use crate::state::background::backlog::{CREDIT_MIN, SweepBacklog};
 use crate::state::group::Group;
 
 impl Database {
-    /// As of the last piece of the sweep.
+    /// The backlog as of the last piece of the sweep.
     pub fn sweep_backlog(&self) -> SweepBacklog {
         let state = self.tx.state();
         state.backlog.estimate(&state.root)
@@ -23,8 +23,8 @@ impl Database {
         (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
     }
 
-    /// The connection to a node has broken, so it has probably died. The next sweep ends what its coordinators hold and
-    /// have not prepared; one that lives begins again. False in a whole bucket.
+    /// Reports that the connection to a node has broken, so that it has probably died. The next sweep releases the
+    /// unprepared locks of its coordinators; a coordinator that is alive begins again. False in an unsplit bucket.
     pub fn on_node_lost(&self, node: u32) -> bool {
         let state = &mut *self.tx.state();
         let Some(group) = state.scope.group_mut() else {
@@ -34,14 +34,14 @@ impl Database {
         true
     }
 
-    /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
+    /// While the leader is about to transfer its leadership, makes requests for ranges of slots wait for its successor.
     pub fn drain_wide_locks(&self, is_draining: bool) {
         if let Some(group) = self.tx.state().scope.group_mut() {
             group.locks.is_draining = is_draining;
         }
     }
 
-    /// About how many records the parent of a split has yet to give.
+    /// About how many records the parent of a split has yet to copy.
     pub fn split_records_left(&self) -> u64 {
         let state = self.tx.state();
         let Some(copy) = state.scope.group().and_then(|group| group.copy.as_ref()) else {
@@ -62,12 +62,12 @@ impl Database {
         self.tx.state().awaits_reconciling()
     }
 
-    /// How much of [`Database::group_bytes`] is kept for new groups.
+    /// How much of [`Database::group_bytes`] is retained for new groups.
     pub fn retained_bytes(&self) -> u64 {
         self.tx.state().retained_bytes()
     }
 
-    /// Says whether every replica has the entry with which the group got its slots, and all records before it.
+    /// Reports whether every replica has the log entry with which the group got its slots, and all records before it.
     pub fn set_replicated(&mut self, is_replicated: bool) {
         if let Some(group) = self.tx.state().scope.group_mut() {
             group.is_replicated = is_replicated;

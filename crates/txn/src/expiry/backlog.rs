@@ -4,18 +4,18 @@ use crate::state::background::backlog::{Behind, TimeIndex};
 use crate::tx::Tx;
 
 impl Tx {
-    /// A piece has deleted so many records of an index. The oldest that it has left has been due for `lag_ms`; `None`
-    /// if none is due.
+    /// Reports that a piece of the sweep has deleted `records` from an index. The oldest record that remains has been
+    /// due for `lag_ms`; `None` if none is due.
     pub fn note_swept(&self, index: TimeIndex, records: u64, lag_ms: Option<u64>) {
         let was_behind = self.state().backlog.indexes[index as usize].is_some();
-        // Until a new leader meets a record, it only passes the tombstones of old ones.
+        // A new leader first skips the tombstones of records that were swept long ago. That is no backlog.
         match lag_ms.filter(|_| records > 0 || was_behind) {
             Some(lag_ms) => self.note_left_due(index, records, lag_ms),
             None => self.state().backlog.indexes[index as usize] = None,
         }
     }
 
-    /// The same for a piece that has met the record that it leaves, as one does that stops at a lock.
+    /// Like [`Tx::note_swept`], for a piece that has seen a due record and left it, such as in a locked slot.
     pub fn note_left_due(&self, index: TimeIndex, records: u64, lag_ms: u64) {
         let backlog = &mut self.state().backlog;
         let (now_ms, behind) = (backlog.now_ms, &mut backlog.indexes[index as usize]);
@@ -30,7 +30,7 @@ impl Tx {
         behind.swept += records;
     }
 
-    /// The sweep has deleted so many of the elements that [`Tx::note_trim`] was told of.
+    /// Reports that the sweep has deleted some of the elements that [`Tx::note_trim`] has announced.
     pub fn note_trimmed_swept(&self, elements: u64) {
         let backlog = &mut self.state().backlog;
         backlog.trimmed_elements = backlog.trimmed_elements.saturating_sub(elements);

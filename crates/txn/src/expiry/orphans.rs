@@ -10,7 +10,7 @@ use crate::model::root::GENERATIONS;
 use crate::state::background::trims::PIECE_WORK_MIN;
 use crate::tx::Tx;
 
-/// Each note costs two reads.
+/// How many notes a piece follows. Each costs two reads.
 const NOTES_PER_PIECE: usize = 32;
 
 /// True if records of deleted keys or of trims may be left.
@@ -23,7 +23,7 @@ pub(crate) fn has_notes(tx: &Tx) -> bool {
     }
 }
 
-/// Deletes a piece of those records, apart from the sweep. False if a lock holds that up.
+/// Deletes a piece of the orphaned records outside the sweep's turn, to make room. False if a lock prevents that.
 pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
     if !tx.is_split() {
         follow_notes(tx, PIECE_WORK_MIN).await;
@@ -36,7 +36,7 @@ pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
     continues
 }
 
-/// Deletes a piece of the records of a key that was deleted lately, ahead of its note's turn. False if there is none.
+/// Deletes a piece of the records of a recently deleted key, ahead of its note's turn. False if there is no such key.
 pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
     let Some(name) = tx.state().trims.latest_notes.pop_back() else {
         return false;
@@ -53,6 +53,7 @@ pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
     true
 }
 
+/// Follows the next notes of an unsplit bucket, in the order of their numbers.
 pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
     let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
     for _ in 0..NOTES_PER_PIECE {
@@ -79,7 +80,8 @@ pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
     }
 }
 
-/// The notes of a split bucket move with their slots, so they have no numbers. True if more is due.
+/// Follows the next notes of a split bucket; true if more is due. These notes move with their slots, so they have no
+/// numbers, and are found by a scan.
 pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
     let Some(start) = from else { return false };
     let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
@@ -92,7 +94,7 @@ pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims
             return records_left == 0;
         }
         if let Some(trim) = Trim::decode(&record) {
-            // The next note may have the same name.
+            // Delete the note first: the note for the rest of the trim may get the same name.
             delete_slotted_note(tx, name.clone());
             if let Some(next) = trim.follow(tx, work_max).await {
                 *from = Some(name.min(next));
@@ -130,7 +132,7 @@ fn delete_slotted_note(tx: &Tx, name: Name) {
     backlog.notes = backlog.notes.saturating_sub(1);
 }
 
-/// Only a flush leaves heads among these records.
+/// Deletes orphaned records, and updates the backlog. Only a flush leaves heads among them.
 fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
     let heads = records.iter().filter(|(name, _)| names::is_head(name)).count();
     records.into_iter().for_each(|(name, _)| tx.delete(name));
@@ -138,7 +140,7 @@ fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
     backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
 }
 
-/// Each group of a split bucket empties its flushed generations in turn. True if more is due.
+/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no note. True if more is due.
 pub(crate) async fn empty_flushed(tx: &Tx, from: &mut Name) -> bool {
     let root = tx.state().root;
     if root.flushes_swept >= root.flushes {

@@ -1,5 +1,5 @@
-//! The expiry sweep: deletes expired keys, orphaned records (which notes name) and old stored answers, a bounded piece
-//! at a time. A page skips only a limited number of tombstones, so each scan resumes where the last one ended.
+//! Runs one piece of the expiry sweep: deletes expired keys, orphaned records and old stored answers. A page skips only
+//! a limited number of tombstones, so each scan resumes where the last one ended.
 
 use bytes::Bytes;
 
@@ -13,20 +13,20 @@ use crate::state::background::backlog::TimeIndex;
 use crate::state::background::sweep::{EXPIRIES_PER_PIECE, ExpiryCursor};
 use crate::tx::Tx;
 
-/// A bucket in which nothing expires reads the index of expiries this often.
+/// How far beyond the present the sweep scans the expiry index. If nothing expires, it scans only this often.
 const LOOK_AHEAD_MS: u64 = 10_000;
 
 /// Does one piece; true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
     let now_ms = tx.context().time_ms;
     let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
-    // An abort takes the deletions back, so the progress counts only at the end.
+    // An abort rolls the deletions back, so the cursors are saved only at the end.
     let mut cursors = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
     let (mut is_more, mut expired) = (false, 0);
     if may_expire && cursors.expiries_from.at_ms < now_ms {
         let next = expire_keys(tx, &cursors.expiries_from, now_ms, keys_max, &mut expired).await;
-        // It stands still at a locked key.
+        // A locked key stops the scan, and trying again at once would not help.
         is_more = next.at_ms < now_ms && (next != cursors.expiries_from || !tx.is_split());
         cursors.expiries_from = next;
     }
@@ -58,10 +58,10 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     is_more || state.root.notes_swept < state.root.notes
 }
 
-/// Answers where to go on, and counts the keys in `expired`.
+/// Deletes a page of expired keys, and counts them in `expired`. Returns where the next page begins.
 async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32, expired: &mut u64) -> ExpiryCursor {
     let generation = tx.state().root.generation();
-    // Renewed ttls leave deleted names in the future, so the scan does not look far ahead.
+    // Renewed ttls leave tombstones in the future part of the index, so the scan does not look far ahead.
     let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
     let (start, end) = (
         names::expiry(generation, from.at_ms, &from.key),
@@ -96,7 +96,7 @@ async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
     }
 }
 
-/// Answers where to go on.
+/// Deletes the old ones in a page of stored answers. Returns where the next page begins.
 async fn forget_answers(tx: &Tx, from: &Bytes, now_ms: u64) -> Option<Name> {
     let page = tx.scan(rest_under(names::ANSWERS, from, PAGE_RECORDS_MAX)).await;
     for (name, record) in page.records {

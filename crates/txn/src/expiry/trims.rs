@@ -1,8 +1,8 @@
-//! Notes of trims. A language that cuts a large part off a key leaves those records under the key's id, and the sweep
-//! [calls it back](crate::Language::sweep_trim) until it has deleted them.
+//! Sweeps trims. A language that cuts a large part off a key leaves those records under the key's id, and writes a
+//! note. The sweep [calls the language back](crate::Language::sweep_trim) until it has deleted them.
 //!
-//! These notes lie among those of deleted keys, so splits, backups and eviction treat both alike. One that is not
-//! finished in a piece goes to the end of the queue, and so holds up no other.
+//! These notes are stored among those of deleted keys, so splits, backups and eviction treat both alike. A trim that is
+//! not finished in one piece goes to the end of the queue, and so holds up no other.
 
 use bytes::Bytes;
 
@@ -11,12 +11,13 @@ use crate::model::notes::Trim;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
-/// A read that fails aborts the whole piece. After so many aborts its note is dropped, or nothing would expire any
-/// more. The key's next trim tries again.
+/// A read that fails aborts the whole piece. After this many aborts the trim's note is dropped, or nothing would expire
+/// any more. The key's next trim tries again.
 const ABORTS_MAX: u8 = 3;
 
 impl Trim {
-    /// Deletes records until the job's work has reached `work_max`. If some are left, answers the name of a new note.
+    /// Deletes trimmed records until the job's work has reached `work_max`. If some are left, writes a new note and
+    /// returns its name.
     pub(crate) async fn follow(self, tx: &Tx, work_max: usize) -> Option<Name> {
         let aborts = tx.state().trims.aborts.remove(&self.id).unwrap_or(0);
         if aborts >= ABORTS_MAX {
@@ -39,8 +40,8 @@ impl Trim {
 }
 
 impl Tx {
-    /// Leaves a note for the sweep, of a trim of so many elements. Only with
-    /// [`Moment::has_split_recovery`](crate::model::context::Moment::has_split_recovery): an older leader would drop it.
+    /// Leaves a note for the sweep, of a trim that has cut off `elements` elements. Call it only with
+    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery): an older leader would drop the note.
     pub fn note_trim(&self, trim: Trim, elements: u64) {
         let mut state = self.state();
         state.backlog.trimmed_elements += elements;
@@ -48,7 +49,7 @@ impl Tx {
     }
 
     /// Reads a record that a trim has cut off, and deletes it. `None` if it is missing, corrupt, or refused by
-    /// `decode`: then the operator is told that the records which it names stay behind.
+    /// `decode`: then the operator is told that the records which it points to stay behind.
     pub async fn take_trimmed<T>(&self, name: Name, decode: impl FnOnce(&Bytes) -> Option<T>) -> Option<T> {
         let is_corrupt = self.state().trims.corrupt.contains(&name);
         let record = if is_corrupt { None } else { self.get(&name).await };

@@ -1,6 +1,6 @@
-//! Copies a bucket as of one moment, without locks: a mark, pages of records, a second mark, and the feed between the
-//! marks. A page shows each record as it was at some time between them, and the feed has every later write of it. So
-//! the pages, and then the feed, give the bucket at the second mark. A later copy needs only more feed.
+//! Copies a consistent snapshot of a bucket, without locks: a mark, pages of records, a second mark, and the feed
+//! between the marks. A page shows each record as it was at some time between them, and the feed has every later write
+//! of it. So the pages, and then the feed, give the bucket at the second mark. A later copy needs only more feed.
 //!
 //! Its driver sends [`Copier::job`] to the bucket until that is answered, and hands the replies back.
 
@@ -23,22 +23,22 @@ pub struct Copier {
 #[derive(Clone, Debug)]
 enum Stage {
     Opening,
-    /// With the first mark.
+    /// Reading pages: where the next one begins, and the first mark.
     Pages(Name, Mark),
     Closing,
     Feed(Mark),
 }
 
-/// What a step has brought. All pages come before the feed.
+/// The result of one call of a [`Copier`]. All pages come before the feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Copied {
     Page(Vec<(Name, Bytes)>),
-    /// With the closing mark, if these are the last.
+    /// Feed records. The last ones come with the closing mark.
     Feed(Vec<Record>, Option<Mark>),
 }
 
 impl Copier {
-    /// The feed is to be kept for `kept_ms`, which must be longer than the copy takes.
+    /// Copies all records. The feed is retained for `kept_ms`, which must be longer than the copy takes.
     pub fn whole(kept_ms: u64) -> Self {
         Self {
             kept_ms,
@@ -56,7 +56,7 @@ impl Copier {
         }
     }
 
-    /// How many keys its pages will have, roughly.
+    /// Roughly how many keys the pages will have. `None` unless pages are being read.
     pub fn keys(&self) -> Option<u64> {
         let Stage::Pages(_, first) = &self.stage else {
             return None;
@@ -73,7 +73,7 @@ impl Copier {
         }
     }
 
-    /// After a refusal it is as before.
+    /// Takes the replies to [`Self::job`]. A refusal leaves the copier unchanged.
     pub fn on_replies(&mut self, replies: &Replies) -> Result<Copied, Refusal> {
         let mut page = Vec::new();
         self.stage = match &self.stage {

@@ -34,7 +34,7 @@ impl Language for FeedLanguage {
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
         let mut reply = vec![0];
         let done = match Call::of(job).ok_or(Error::Malformed)? {
-            // The caller's node asks group by group, once it has heard that the bucket is split.
+            // The caller's node has yet to hear that the bucket is split. Once it has, it retries and asks each group.
             _ if tx.is_split() => Err(Refusal::Unreadable),
             Call::Mark { kept_ms } => mark(&tx, kept_ms).await.map(|mark| mark.encode(&mut reply)),
             Call::Read(from) => read(&tx, from, &mut reply).await,
@@ -106,7 +106,7 @@ pub(crate) async fn page(tx: &Tx, from: Name) -> Page {
     Page { records, next }
 }
 
-/// False if a repeated or late call must change nothing.
+/// True if a restore's batch of this stage is to be applied; false if it is a late retry that must change nothing.
 pub(crate) fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refusal> {
     match root.restored {
         Restored { stage: 0, .. } if root.keys > 0 || root.flushes > 0 => Err(Refusal::Malformed),
@@ -140,7 +140,7 @@ fn finish(state: &mut State, stage: u64, mark: &Mark, revision: u64) -> std::res
         return Err(Refusal::Malformed);
     }
     let revision = root.revision.max(revision).saturating_add(RESTORE_STEP);
-    // Times to live have run on by the calendar.
+    // Ttls have kept running since the backup, so the time advances by the wall-clock time that has passed.
     let time_ms = (mark.time_ms).saturating_add(state.context.wall_ms.saturating_sub(mark.wall_ms));
     if revision.max(time_ms) >> 62 != 0 {
         return Err(Refusal::Malformed);

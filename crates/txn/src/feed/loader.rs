@@ -1,4 +1,4 @@
-//! Plays a copy back: gathers its pages and its feed into batches of writes, and knows the moment that they lead to.
+//! Restores a copy: gathers its pages and its feed into batches of writes, and tracks the mark that they lead to.
 //!
 //! A call that has timed out may still run, and two nodes may load one bucket. So each batch has a *stage*, which
 //! follows from the copy alone, and the bucket ignores batches below the stage that it has seen. Pages have stage 1,
@@ -11,27 +11,27 @@ use crate::model::feed::entries::{Payload, put_write};
 use crate::model::feed::records::Record;
 use crate::model::limits::ITEM_BYTES;
 
-/// A batch of pages is full at so many bytes. It is small, because a client's job may have to wait for it.
+/// A batch of pages is full at this size. It is small, because a client's job may have to wait for it.
 const PAGES_BYTES: usize = 32 << 10;
 /// A batch of the feed is larger, because each takes a round trip of its own.
 const FEED_BYTES: usize = 128 << 10;
 
 #[derive(Clone, Debug)]
 pub struct Loader {
-    /// The feed up to here belongs to the pages, and is always loaded.
+    /// The feed up to this revision makes the pages consistent, so it is loaded whatever `until_ms` says.
     first: u64,
     until_ms: u64,
     mark: Mark,
     stage: u64,
     is_past_until: bool,
-    /// The records come from several groups, so only marks are in the order of their dates.
+    /// The records come from several groups, so their wall-clock times are not in order. Only those of marks are.
     pub is_split: bool,
     writes: Vec<u8>,
     weight: usize,
 }
 
 impl Loader {
-    /// `first` is the mark that closed the pages. Jobs after `until_ms` of the calendar are left out.
+    /// `first` is the mark that closed the pages. Jobs after the wall-clock time `until_ms` are left out.
     pub fn new(first: Mark, until_ms: Option<u64>) -> Self {
         Self {
             first: first.revision,
@@ -75,7 +75,7 @@ impl Loader {
         Ok(())
     }
 
-    /// The feed has been pushed up to this mark.
+    /// Reports that all feed records up to this mark have been pushed.
     pub fn pass(&mut self, mark: &Mark) {
         self.is_past_until |= mark.wall_ms > self.until_ms;
         if !self.is_past_until {
@@ -92,13 +92,13 @@ impl Loader {
         self.weight >= if self.stage == 1 { PAGES_BYTES } else { FEED_BYTES }
     }
 
-    /// The stage and the writes of the batch so far, if it has any.
+    /// Takes the stage and the writes of the batch so far; `None` if it is empty.
     pub fn take(&mut self) -> Option<(u64, Bytes)> {
         self.weight = 0;
         (!self.writes.is_empty()).then(|| (self.stage, std::mem::take(&mut self.writes).into()))
     }
 
-    /// The moment that the batches lead to.
+    /// The state of the bucket once all batches so far are loaded.
     pub fn mark(&self) -> &Mark {
         &self.mark
     }

@@ -11,7 +11,7 @@ use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
 impl Tx {
-    /// `None` if it was never opened, or is gone.
+    /// The state of a topic; `None` if it was never opened, or has been deleted.
     pub async fn topic(&self, topic: Topic) -> Result<Option<TopicState>> {
         let record = self.get(&topic.name()).await;
         record
@@ -24,19 +24,19 @@ impl Tx {
         self.state().root.revision += 1;
         let topic = Topic(self.last_revision());
         self.open_topic(topic, topic.0).await?;
-        // No record has the next one either, so a reader can begin at it or after it.
+        // Skip a revision, so that a reader may begin either at the one after the floor or after that one.
         self.state().root.revision += 1;
         Ok(topic)
     }
 
-    /// Turns the bucket's topic on after this revision, or renews it. See [`Call::Mark`].
+    /// Turns the bucket's topic on after this revision, or renews it. See [`Call::Mark`](crate::feed::Call::Mark).
     pub(crate) async fn keep_feed(&self, kept_ms: u64, revision: u64) -> Result<()> {
         if kept_ms == 0 {
             return Ok(());
         } else if !self.state().root.feed.is_on() {
             self.open_topic(Topic::BUCKET, revision).await?;
         }
-        // A reader that needs less takes nothing from one that needs more.
+        // A reader that asks for a short retention must not shorten another reader's.
         let until_ms = self.context().time_ms.saturating_add(kept_ms);
         let feed = &mut self.state().root.feed;
         if until_ms >= feed.until_ms {
@@ -53,7 +53,7 @@ impl Tx {
         Ok(open.map(|topic| topic.floor.max(self.state().revision_min())))
     }
 
-    /// It has all that is appended under later revisions than `floor`.
+    /// Opens a topic. It will have every record with a revision above `floor`.
     pub(crate) async fn open_topic(&self, topic: Topic, floor: u64) -> Result<()> {
         let old = self.topic(topic).await?;
         self.state().root.feed.topics += u64::from(old.is_none());
@@ -74,7 +74,7 @@ impl Tx {
         Ok(())
     }
 
-    /// Its records stay for their time.
+    /// Closes a topic. Its records stay until their retention ends.
     pub async fn close_topic(&self, topic: Topic) -> Result<()> {
         if self.state().scope.held_locks().is_some() {
             self.delete(names::topic_change(None, 0, topic.0));
@@ -105,7 +105,7 @@ impl Tx {
         state.write_set.write(name, Some(record.into()));
     }
 
-    /// Does in a group what a transaction has done to a topic.
+    /// Applies a transaction's change of a topic in this group: appends `payload`, or without one closes the topic.
     pub(crate) async fn change_topic(&self, name: &Name, payload: Option<Bytes>) {
         let topic = name
             .get(16..)
@@ -116,7 +116,7 @@ impl Tx {
             payload,
         ) {
             (Some(topic), Some(payload)) => self.append(topic, names::slot_in(name), &payload).await,
-            // A topic whose record is damaged stays open.
+            // Closing fails only if the topic's record is damaged. The topic then stays open.
             (Some(topic), None) => drop(self.close_topic(topic).await),
             (None, _) => {}
         }
@@ -140,7 +140,7 @@ impl Tx {
             bytes += name.len() + value.len();
             records.push(Record::from_stored(&name, &value).ok_or(Error::Damaged)?);
         }
-        // A transaction knows the group's revision as of its lock.
+        // A transaction knows the group's revision only as of its lock, so it may have read later records.
         end = records
             .last()
             .map_or(end, |last| end.max(Position::after(last.position.revision)));

@@ -1,9 +1,9 @@
 //! Deletes the feed's old records, as a part of the expiry sweep. While no majority of the group has room on its disks,
 //! it keeps none, so that deletions free space.
 //!
-//! A reader of a language's topic may begin at the oldest record, and the floor does not tell it whether records went
-//! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
-//! The stub's wall clock reading is that of its dropping.
+//! A reader of a language's topic may begin at the oldest record, and the floor does not tell it whether records were
+//! dropped early. So the last dropped record stays as a *stub*, without its payload, until its retention ends. The
+//! stub's wall-clock time says when it was dropped.
 
 use crate::model::context::JobContext;
 use crate::model::error::Result;
@@ -16,7 +16,7 @@ use crate::state::background::backlog::TimeIndex;
 use crate::state::background::sweep::FeedTrimCursor;
 use crate::tx::Tx;
 
-/// The longest rest of the sweep once it has been through all topics, in milliseconds.
+/// The longest pause after the sweep has visited all topics, in milliseconds.
 const REST_MS_MAX: u64 = 60_000;
 
 /// Trims one topic; true if more is due.
@@ -37,7 +37,7 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         tx.note_swept(TimeIndex::Changes, 0, None);
         return false;
     }
-    // If this piece is aborted, others get their turn.
+    // Start a pause now, so that a piece which is aborted here does not keep the rest of the sweep from running.
     tx.state().trimming.rested_from_ms = now_ms;
     let range = Range::forwards(names::topic(from), names::topic(u64::MAX), 1);
     let page = tx.scan(range).await;
@@ -63,13 +63,14 @@ fn must_free_space(context: &JobContext) -> bool {
 async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let context = tx.context();
     let feed = tx.state().root.feed;
-    // Nobody knows what a topic has whose record is damaged.
+    // If the topic's record is damaged, any change so far may be missing, so the floor is the last revision.
     let mut state = stored.unwrap_or_else(|| TopicState {
         floor: tx.last_revision(),
         ..TopicState::default()
     });
     if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < context.time_ms {
-        // While the feed is off, the sweep's cleanup takes no revision, and a backup must not miss it.
+        // While the feed is off, the sweep's deletions take no revision. Taking one here puts the floor above every
+        // earlier mark, so that a backup can't miss them.
         let root = &mut tx.state().root;
         root.revision += 1;
         (root.feed.kept_ms, root.feed.until_ms) = (0, 0);
@@ -86,7 +87,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let mut is_more = true;
     let (mut swept, mut lag_ms) = (0, 0);
     let mut stub: Option<(Name, Record)> = None;
-    // Mostly nothing is old, and one record shows that.
+    // Usually nothing has expired, so the first scan reads one record, and only the second a full page.
     for _ in 0..2 {
         let page = tx.scan(range.clone()).await;
         for (name, value) in page.records {
@@ -139,7 +140,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
 }
 
 impl Tx {
-    /// True if a language's topic with this floor has lost records before their time, within the last `within_ms`.
+    /// True if a language's topic with this floor has dropped records early, within the last `within_ms`.
     pub async fn has_dropped_records(&self, topic: Topic, floor: u64, within_ms: u64) -> Result<bool> {
         let at = Position {
             revision: floor,

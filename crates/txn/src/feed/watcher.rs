@@ -14,10 +14,10 @@ use crate::mutants::{Mutant, active};
 /// What one command, transaction or script has done to keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Commit {
-    /// A watch from here goes on with the next commit.
+    /// A watch that starts after this revision continues with the next commit.
     pub revision: u64,
     pub wall_ms: u64,
-    /// It has deleted all keys, before its changes.
+    /// The commit has deleted all keys, before making its `changes`.
     pub is_flush: bool,
     /// Each key once, in no order.
     pub changes: Vec<Change>,
@@ -26,7 +26,7 @@ pub struct Commit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     pub key: Bytes,
-    /// `None` if it was deleted, has expired or was evicted.
+    /// The key's new head; `None` if the key was deleted, has expired or was evicted.
     pub head: Option<Head>,
 }
 
@@ -40,7 +40,7 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// It sees all changes after this revision.
+    /// A watcher that sees all changes after this revision.
     pub fn after(revision: u64) -> Self {
         Self {
             revision,
@@ -50,7 +50,7 @@ impl Watcher {
         }
     }
 
-    /// It has handed on all changes up to this revision.
+    /// All changes up to this revision have been returned.
     pub fn revision(&self) -> u64 {
         self.revision
     }

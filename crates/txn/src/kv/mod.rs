@@ -21,15 +21,15 @@ pub use locks::{lock, renew, unlock};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Revisions<'a>(pub &'a [u8]);
 
-/// Which key is written, and on what terms.
+/// The key of a put or a delete, with its conditions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Write<'a> {
     pub key: &'a [u8],
-    /// Unless it is empty, the key must exist with one of these.
+    /// Unless this is empty, the key must exist with one of these revisions.
     pub if_match: Revisions<'a>,
-    /// The key must not exist with one of these.
+    /// The key must not exist with one of these revisions.
     pub if_none_match: Revisions<'a>,
-    /// Unless it is empty, a repeat of the write within an hour gets the first result.
+    /// Unless this is empty, a retry of the write within an hour gets the first result.
     pub request_id: &'a [u8],
 }
 
@@ -45,7 +45,7 @@ pub struct Value<'a> {
 /// What a get finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Of the last write.
+    /// The revision of the last write.
     pub revision: u64,
     /// When the key expires, in milliseconds since 1970.
     pub expires_ms: Option<u64>,
@@ -53,19 +53,19 @@ pub struct Found {
     pub data: Bytes,
 }
 
-/// What came of a put or a delete.
+/// The result of a put or a delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     /// False if a condition did not hold.
     pub is_done: bool,
-    /// That of the write. If it was not done: the key's, or 0 if there is no key.
+    /// The revision of the write. If a condition failed: the key's revision, or 0 if there is no key.
     pub revision: u64,
 }
 
 /// A page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing<T> {
-    /// It may be short, or empty, before the listing ends.
+    /// The page may be short, or empty, although more items follow.
     pub items: Vec<T>,
     /// Where the next page begins; `None` after the last one.
     pub next: Option<Bytes>,
@@ -77,7 +77,7 @@ impl Revisions<'_> {
         self.0.is_empty()
     }
 
-    /// True if it names this revision.
+    /// True if the condition names this revision.
     pub fn contains(self, revision: u64) -> bool {
         match self.0 {
             b"" => false,

@@ -40,7 +40,7 @@ impl IdempotentWrite {
         })
     }
 
-    /// What an earlier attempt has stored.
+    /// The result that an earlier attempt of this write has stored, if any.
     pub(crate) async fn first_result(&self, tx: &Tx) -> Result<Option<Written>> {
         let Some(record) = tx.get(&self.name).await else {
             return Ok(None);

@@ -2,7 +2,7 @@
 
 use crate::model::names::{self, Name, Owner};
 
-/// What a job will touch.
+/// The slots that a job will touch, and the records that it will read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessPlan {
     pub(crate) slots: Vec<u16>,
@@ -14,7 +14,7 @@ impl AccessPlan {
         self.slots.push(slot);
     }
 
-    /// The job will get this record.
+    /// Declares that the job will read this record.
     pub fn read(&mut self, name: Name) {
         if let Owner::Slot(slot) = names::owner_of(&name) {
             self.touch(slot);

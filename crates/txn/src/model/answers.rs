@@ -12,7 +12,8 @@ use crate::model::job::Replies;
 use crate::model::redirect::Redirect;
 use crate::model::step::Ending;
 
-/// Names a call and all its repeats. A lane has one call at a time, and one record for the last answer.
+/// Identifies a call and all its retries. A caller sends calls in *lanes*: each lane has one call in flight, and one
+/// record that stores its last answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId {
     /// One boot of one node.
@@ -23,6 +24,7 @@ pub struct CallId {
     pub number: u64,
 }
 
+/// The stored outcome of the last call of a lane.
 pub(crate) struct Answer {
     pub number: u64,
     pub time_ms: u64,
@@ -30,7 +32,7 @@ pub(crate) struct Answer {
     pub replies: Replies,
 }
 
-/// The numbers are stored.
+/// How the call ended. The discriminants are stored.
 #[derive(Clone, Copy)]
 pub(crate) enum AnswerKind {
     Done = 0,

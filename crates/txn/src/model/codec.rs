@@ -41,7 +41,7 @@ pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// The same without its value, which is several times faster for a long number.
+/// Like [`take_number`], but discards the value, which is several times faster for a long number.
 #[inline]
 pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
     let Some(front) = bytes.first_chunk() else {
@@ -58,14 +58,14 @@ impl<'a> Reader<'a> {
         Self { whole, left: whole }
     }
 
-    /// Begins after so many bytes, which it must have.
+    /// Starts reading after the first `skipped` bytes. Panics if the input is shorter.
     #[inline]
     pub fn after(whole: &'a Bytes, skipped: usize) -> Self {
         let left = &whole[skipped..];
         Self { whole, left }
     }
 
-    /// What it has not read yet.
+    /// The bytes that have not been read yet.
     #[inline]
     pub fn left(&self) -> &'a [u8] {
         self.left
@@ -81,32 +81,32 @@ impl<'a> Reader<'a> {
         self.left.split_off_first().copied()
     }
 
-    /// What [`put_number`] wrote.
+    /// Reads what [`put_number`] wrote.
     #[inline]
     pub fn number(&mut self) -> Option<u64> {
         take_number(&mut self.left)
     }
 
-    /// A number below 2^63. It fits a reply, and can rise without overflow.
+    /// Reads a number that must be below 2^63, so that it fits a signed reply and can rise without overflow.
     #[inline]
     pub fn counter(&mut self) -> Option<u64> {
         self.number().filter(|number| number >> 63 == 0)
     }
 
-    /// What [`put_bytes`] wrote.
+    /// Reads what [`put_bytes`] wrote.
     #[inline]
     pub fn slice(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(self.number()?).ok()?;
         self.left.split_off(..length)
     }
 
-    /// The same, sharing the memory of the input.
+    /// Like [`Self::slice`], but the result shares the memory of the input.
     #[inline]
     pub fn bytes(&mut self) -> Option<Bytes> {
         Some(self.whole.slice_ref(self.slice()?))
     }
 
-    /// Bytes whose length is known.
+    /// Reads `length` bytes that have no length prefix.
     pub fn take(&mut self, length: usize) -> Option<Bytes> {
         Some(self.whole.slice_ref(self.left.split_off(..length)?))
     }

@@ -9,13 +9,13 @@ use crate::model::slots::SlotRange;
 pub struct JobContext {
     /// The group's time, rounded down. Keys expire by it. It may step back a little between leaders.
     pub time_ms: u64,
-    /// The leader's calendar, for what clients give or see as a date.
+    /// The leader's wall clock, for the times that clients give or see.
     pub wall_ms: u64,
     /// The leader's clock is far from its peers'. `wall_ms` may then be late, so nothing may be deleted by it.
     pub is_wall_unsound: bool,
     /// All randomness of the job comes from it.
     pub seed: u64,
-    /// New revisions are above this. A rescue raises it.
+    /// New revisions are above this. A *rescue*, which refounds a group that has lost its majority, raises it.
     pub revision_min: u64,
     /// The bucket's limit for a string or an element.
     pub value_bytes_max: u32,
@@ -23,13 +23,13 @@ pub struct JobContext {
     pub limits: JobLimits,
     /// For new keys that get no ttl from their operation.
     pub default_ttl_ms: Option<u64>,
-    /// The bucket's limit.
+    /// The bucket's size limit.
     pub size: Size,
     /// What clients are notified of, in the language's own bits; 0 for nothing.
     pub events: u16,
     /// Only with `events`: a bit for each Redis database whose bucket this is.
     pub databases: u16,
-    /// Operations that add data are refused.
+    /// The leader's disk is full, so operations that add data are refused.
     pub is_full: bool,
     /// The group can do without this leader's disk, so the feed stays although `is_full` is set.
     pub majority_has_room: bool,
@@ -39,16 +39,16 @@ pub struct JobContext {
     pub lacks_feed: bool,
     /// No member is of a release before 0.4.0, which would misread the newer records and requests of split buckets.
     pub has_split_recovery: bool,
-    /// A job that finds nothing may wait.
+    /// The job may wait for an element or a lock. False once its time to wait is over.
     pub may_wait: bool,
-    /// A key whose ttl has ended stays. For a reader that can't log its deletion.
+    /// Expired keys are not deleted. This is set for stale reads, which can't log a deletion.
     pub keeps_expired: bool,
     /// The most records that a job of background work should read, because clients wait meanwhile. It counts records
     /// of up to 1 KiB. `None` is no limit.
     pub background_records_max: Option<u32>,
-    /// `None` in a whole bucket.
+    /// `None` in an unsplit bucket.
     pub split: Option<Split>,
-    /// The bucket may have been split before this node has heard of it. Its own records tell.
+    /// The bucket may have been split without this node having heard of it. The group's own records tell.
     pub may_split: bool,
     pub asker: Asker,
 }
@@ -60,7 +60,7 @@ pub struct Asker {
     pub node: u32,
     /// Since when the client waits, by the leader's monotonic clock.
     pub since_us: i64,
-    /// The same by its calendar.
+    /// The same instant by the leader's wall clock.
     pub since_wall_ms: u64,
     pub blocking: Blocking,
 }
@@ -71,12 +71,12 @@ pub enum Blocking {
     #[default]
     No,
     Yes,
-    /// It does, and the job's last run has ended with such a wait.
+    /// The client blocks, and the job's last run has ended by waiting for an element.
     AfterWait,
 }
 
 impl JobContext {
-    /// The records of a page of background work, which has so many at most.
+    /// How many records a page of background work should have, at most `records_max`.
     pub(crate) fn background_page(&self, records_max: u32) -> u32 {
         self.background_records_max
             .map_or(records_max, |records| records.clamp(1, records_max))
@@ -86,8 +86,9 @@ impl JobContext {
 /// What the cluster knows of a split bucket's group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Split {
-    /// The same in all its groups.
+    /// The seed for hashing keys. It is the same in all groups of the bucket.
     pub salt: u64,
-    /// The group has got these slots, and may have given some away since. Empty until then.
+    /// The slots that the cluster's map gives the group, which may have given some away since. Empty while the group is
+    /// being split off.
     pub slots: SlotRange,
 }

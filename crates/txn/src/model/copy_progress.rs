@@ -1,4 +1,4 @@
-//! Estimates how many records are left to a copy of a group. A copy goes by the order of the names: the root comes
+//! Estimates how many records a copy of a group has yet to send. A copy goes in the order of the names: the root comes
 //! early, then elements and heads by their hashes, and then expiries.
 
 use bytes::Bytes;
@@ -7,12 +7,12 @@ use crate::model::head::Head;
 use crate::model::names::{self, PLACES};
 use crate::model::root::Root;
 
-/// What a copy has passed, and what the group has in all.
+/// What a copy has sent so far, and what the group has in all.
 #[derive(Clone, Debug, Default)]
 pub struct CopyProgress {
     generation: u16,
     keys: u64,
-    /// The group's size, if it counts that. Otherwise elements are estimated from the share of their hashes.
+    /// The group's size, if the group counts it. Otherwise elements are estimated from how far their hashes have come.
     bytes: Option<u64>,
     has_expiries: bool,
     /// The records that count for the size, and their bytes.
@@ -21,7 +21,7 @@ pub struct CopyProgress {
     heads: u64,
     expiring_heads: u64,
     expiries: u64,
-    /// If the last record was an element: its place, which all of its key share, and the elements below that place.
+    /// Set while the copy is among the elements.
     element_place: Option<ElementPlace>,
 }
 
@@ -44,7 +44,7 @@ impl CopyProgress {
         }
     }
 
-    /// The copy has passed this record.
+    /// Counts a record that the copy has sent.
     pub fn pass(&mut self, name: &[u8], record: &Bytes) {
         if name == names::ROOT
             && let Some(root) = Root::decode(record)
@@ -72,7 +72,7 @@ impl CopyProgress {
         }
     }
 
-    /// It is 0 until the root has come, and rises when a kind of record shows for the first time.
+    /// The estimate. It is 0 until the root has come, and rises when a kind of record shows for the first time.
     pub fn records_left(&self) -> u64 {
         let weighed_left = match self.bytes.filter(|_| self.weighed > 0) {
             Some(bytes) => scale(
@@ -92,7 +92,7 @@ impl CopyProgress {
     }
 }
 
-/// `number * part / whole`, or 0 without a whole.
+/// `number * part / whole`, or 0 if `whole` is 0.
 pub(crate) fn scale(number: u64, part: u64, whole: u64) -> u64 {
     let scaled = (u128::from(number) * u128::from(part)).checked_div(whole.into());
     scaled.map_or(0, |scaled| scaled.try_into().unwrap_or(u64::MAX))
@@ -108,7 +108,7 @@ mod tests {
 
     const KEYS: u64 = 3_000;
 
-    /// A group whose keys have so many elements each. Every other one expires.
+    /// A group whose keys have `elements` elements each. Every other one expires.
     fn group(elements: u64, counts_bytes: bool) -> BTreeMap<Name, Bytes> {
         let (mut root, mut records) = (Root::default(), BTreeMap::new());
         for id in 0..KEYS {
@@ -133,7 +133,7 @@ mod tests {
         records
     }
 
-    /// A backlog that rose for an hour would be a finding.
+    /// A backlog that rose for an hour would be reported to the operator as a problem.
     #[test]
     fn the_estimate_does_not_rise_within_one_large_collection() {
         let mut progress = CopyProgress::default();

@@ -2,20 +2,20 @@
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// The operation, or all of the job that was not settled, has written nothing.
+/// The failed operation, or the part of the job that was not settled, has written nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Error {
     /// The key holds another [`Kind`](crate::Kind) of value.
     WrongKind,
-    /// An argument is longer than any port lets it be.
+    /// An argument is longer than any frontend allows.
     Malformed,
     /// The request id was used for another write of the key.
     RequestIdReused,
-    /// The key is longer than [`KEY_BYTES_MAX`](crate::model::limits::KEY_BYTES_MAX).
+    /// The key is longer than [`KEY_BYTES_MAX`](crate::limits::KEY_BYTES_MAX).
     KeyTooLong { bytes: usize },
     /// A string or an element is too long for the bucket.
     ValueTooLong { bytes: usize, bytes_max: u32 },
-    /// In a split bucket with a size: a key or an element has more bytes than its group may hold.
+    /// In a split bucket with a size limit: a key or an element is larger than its group's share of the limit.
     AboveShare { bytes: usize, bytes_max: u64 },
     /// The job writes too much.
     WritesTooLarge { bytes_max: usize },
@@ -24,13 +24,13 @@ pub enum Error {
         bytes_max: usize,
         with_writes_bytes_max: usize,
     },
-    /// The replies exceed [`Job::replies_bytes_max`](crate::model::job::Job::replies_bytes_max). No client sees this: the job ends
+    /// The replies exceed [`Job::replies_bytes_max`](crate::Job::replies_bytes_max). No client sees this: the job ends
     /// without the reply, and the caller may ask again with a higher limit.
     OverReplyLimit,
     /// In a split bucket: a slot is locked, or belongs to another group. No client sees this: the job ends before the
     /// operation, which runs again later or elsewhere.
     OutOfReach,
-    /// An operation holds more than [`HELD_BYTES_MAX`](crate::model::limits::HELD_BYTES_MAX) in memory.
+    /// An operation holds more than [`HELD_BYTES_MAX`](crate::limits::HELD_BYTES_MAX) in memory.
     HoldsTooMuch,
     /// The expiry sweep must delete the records of earlier flushes first.
     FlushesPending { count: u64 },

@@ -1,4 +1,4 @@
-//! What a job has done to each key, for a language that notifies its clients.
+//! What a job has done to keys, for notifications and metrics.
 
 use bytes::Bytes;
 
@@ -15,19 +15,19 @@ pub enum KeyChange {
 pub struct KeyEvent {
     pub key: Bytes,
     pub change: KeyChange,
-    /// It has an expiry that it did not have before.
+    /// The key has an expiry that it did not have before.
     pub has_new_expiry: bool,
 }
 
-/// What a job has deleted by itself.
+/// Counts what a job has deleted without a client asking for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deleted {
     pub expired: u32,
     pub evicted: u32,
-    /// Records of the feed that went before their time, for lack of space.
+    /// Feed records that were deleted early, for lack of disk space.
     pub dropped_changes: u32,
-    /// How often the sweep has left records of a trim behind.
+    /// How often the sweep has had to leave trimmed records undeleted.
     pub unswept_trims: u32,
-    /// How often that was for a record that is missing, or can't be decoded. The store knows nothing of those.
+    /// How many of `unswept_trims` were caused by a missing or undecodable record. The store does not report those.
     pub malformed: u32,
 }

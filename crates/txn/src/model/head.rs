@@ -2,7 +2,7 @@
 //! present.
 //!
 //! ```text
-//! flags and kind | revision | [renewal] | [expiry: group's time, calendar] | [content type] | [id] | body
+//! flags and kind | revision | [renewal] | [expiry: group's time, wall clock] | [content type] | [id] | body
 //! ```
 
 use bytes::Bytes;
@@ -20,15 +20,15 @@ const HAS_ID: u8 = 0x80;
 pub struct Head {
     /// Says how to read the body.
     pub kind: Kind,
-    /// Of the last operation that changed the key: its token if it is a lock.
+    /// The revision of the last operation that changed the key. For a lock, this is the fencing token.
     pub revision: u64,
-    /// The revision of a later [`Tx::renew`](crate::tx::Tx::renew). That keeps the token, but counts as a change.
+    /// The revision of a later [`Tx::renew`](crate::Tx::renew). That keeps the token, but counts as a change.
     pub renewal: Option<u64>,
-    /// `None` for a key that stays.
+    /// `None` for a key without a ttl.
     pub expiry: Option<Expiry>,
     /// Empty unless a typed put gave one.
     pub content_type: Bytes,
-    /// The key's further records lie under this id.
+    /// The key's further records, such as a collection's elements, are stored under this id.
     pub id: Option<u64>,
     /// The string, or what a collection keeps in its head.
     pub body: Bytes,
@@ -49,7 +49,7 @@ pub enum Kind {
 pub struct Expiry {
     /// The last millisecond of the group's time in which the key exists.
     pub at_ms: u64,
-    /// The same moment by the calendar of the leader that set it.
+    /// The same instant by the wall clock of the leader that set it.
     pub wall_ms: u64,
 }
 
@@ -59,7 +59,7 @@ impl Head {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
     }
 
-    /// Looks at a stored head without decoding it.
+    /// Checks a stored head without decoding it.
     pub(crate) fn has_expiry(record: &[u8]) -> bool {
         record.first().is_some_and(|flags| flags & HAS_EXPIRY != 0)
     }
@@ -127,7 +127,7 @@ impl Head {
 }
 
 impl Kind {
-    /// By their numbers.
+    /// All kinds, indexed by their discriminants.
     pub const ALL: [Self; 6] = [
         Self::String,
         Self::Hash,
@@ -137,8 +137,8 @@ impl Kind {
         Self::Stream,
     ];
 
-    /// True if a job that finds nothing after this signal shows that there is nothing for others either. The readers
-    /// of a stream or of the changed keys each wait for other entries.
+    /// True if waiters compete for what this signal announces: once one finds nothing, the others need not run. That is
+    /// not so for the readers of a stream or of the changed keys, which each wait for other entries.
     pub fn is_taken_once(signal: &[u8]) -> bool {
         signal.first() < Some(&(Self::Stream as u8))
     }
@@ -149,7 +149,7 @@ impl Kind {
     }
 }
 
-/// The record with another time in its expiry, if it is a head that has one.
+/// If the record is a head with an expiry, replaces that expiry's group time with the result of `change`.
 pub(crate) fn retimed(name: &[u8], record: Bytes, change: impl FnOnce(&Expiry) -> u64) -> Bytes {
     let Some(mut head) = names::is_head(name).then(|| Head::decode(&record)).flatten() else {
         return record;

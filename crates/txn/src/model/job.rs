@@ -16,13 +16,15 @@ use crate::model::limits::{ENVELOPE_BYTES, JobLimits};
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
-/// A limit of 0 is none. Another n means 2^n bytes, or from `LIMIT_STEPS_FROM` on n - 31 steps.
+/// Where the limit on replies lies in the flags. 0 means no limit. A value n below `LIMIT_STEPS_FROM` means 2^n bytes,
+/// and a higher one n - 31 times `LIMIT_STEP_BYTES`.
 const LIMIT_SHIFT: u32 = 2;
-/// Release 0.2 knows no steps. They are used only above [`JobLimits::SMALL`].
+/// Release 0.2 knows only powers of two, so steps are used only above [`JobLimits::SMALL`].
 const LIMIT_STEPS_FROM: u8 = 32;
 const LIMIT_STEP_BYTES: usize = 4 << 20;
 const LIMIT_POWER_MAX: usize = 32 << 20;
-/// As flags this would be a limit of one step, which every release writes as a power of two.
+/// The first byte of a job that names its language. It can't be mistaken for flags: it would mean a limit of one step,
+/// which every release writes as a power of two.
 const LANGUAGE_FOLLOWS: u8 = LIMIT_STEPS_FROM << LIMIT_SHIFT;
 
 pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
@@ -45,12 +47,12 @@ pub struct Replies(pub Bytes);
 #[derive(Clone, Debug)]
 pub struct JobWriter(Vec<u8>);
 
-/// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
+/// Identifies a language in its jobs. A job may be sent in a new language only once all members of the cluster know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LanguageId(pub u8);
 
 impl Job {
-    /// A job that another node has sent. It must pass [`Languages::check`](crate::database::languages::Languages::check) before it runs.
+    /// A job that another node has sent. It must pass [`Languages::check`](crate::Languages::check) before it runs.
     pub fn from_bytes(bytes: Bytes) -> Option<Self> {
         // A coordinator's request may carry all that another job has written.
         let bytes_max = if bytes.starts_with(&[LANGUAGE_FOLLOWS, GROUP_LANGUAGE.0]) {
@@ -75,7 +77,7 @@ impl Job {
         }
     }
 
-    /// What the language has written.
+    /// Reads the body, which the job's language has encoded.
     #[inline]
     pub fn body(&self) -> Reader<'_> {
         Reader::after(&self.bytes, flags_at(&self.bytes) + 1)
@@ -93,7 +95,7 @@ impl Job {
         self.flags() & TRANSACTION != 0
     }
 
-    /// Declares the key that the job uses first. `find` answers a part of the body.
+    /// Declares the key that the job uses first, so that it can be prefetched. `find` must return a slice of the body.
     pub fn declaring(mut self, find: impl FnOnce(&Self) -> Option<&[u8]>) -> Self {
         if let Some(key) = find(&self) {
             let start = key.as_ptr().addr().wrapping_sub(self.bytes.as_ptr().addr());
@@ -108,8 +110,8 @@ impl Job {
         (self.key.start > 0).then(|| self.bytes.slice(self.key.start as usize..self.key.end as usize))
     }
 
-    /// Limits the replies to so many bytes, rounded down: to a power of two up to 32 MiB. What exceeds them is taken
-    /// back, and the job ends before it. So this job may end without any reply.
+    /// Limits the replies to `bytes`, rounded down: to a power of two up to 32 MiB. An operation whose reply exceeds
+    /// the limit is rolled back, and the job ends before it. So this job may end without any reply.
     pub fn limit_replies(&mut self, bytes: usize) {
         let bits = if bytes < LIMIT_POWER_MAX + LIMIT_STEP_BYTES {
             bytes.max(2).ilog2() as u8
@@ -131,14 +133,15 @@ impl Job {
         }
     }
 
-    /// The job without so many bytes at its end, and without a declared key.
+    /// The job without its last `bytes` bytes, and without a declared key.
     pub fn without_last(&self, bytes: usize, may_write: bool) -> Self {
         let mut rest = self.bytes[..self.bytes.len() - bytes].to_vec();
         rest[flags_at(&self.bytes)] &= !MAY_WRITE | u8::from(may_write);
         JobWriter(rest).finish()
     }
 
-    /// A job that does nothing. As a repeat of this one's call it gets the stored answer, or stores an empty one.
+    /// A job that does nothing. Sent as a retry of this job's call, it gets the stored answer, or else stores an empty
+    /// one, so that this job can no longer run.
     pub fn emptied(&self) -> Self {
         let mut writer = JobWriter::new(self.language());
         if self.may_write() {
@@ -176,12 +179,12 @@ impl JobWriter {
         Self(out)
     }
 
-    /// The job must not run twice.
+    /// Marks the job as one that must not run twice.
     pub fn set_may_write(&mut self) {
         self.set(MAY_WRITE);
     }
 
-    /// The job takes effect as a whole or not at all.
+    /// Marks the job as one that takes effect as a whole or not at all.
     pub fn set_transaction(&mut self) {
         self.set(TRANSACTION);
     }

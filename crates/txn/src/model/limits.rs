@@ -2,11 +2,11 @@
 
 use crate::model::error::Error;
 
-/// What stands around a transaction's writes in a request to one of its groups.
+/// The allowance for all but the writes in a transaction's request to one of its groups.
 pub(crate) const ENVELOPE_BYTES: usize = 64 << 10;
 /// A key is part of the names of its records, and the store limits names.
 pub const KEY_BYTES_MAX: usize = 2048;
-/// What a record or an element counts beyond its bytes: about the memory that holds it.
+/// The overhead that is counted for each record or element: about the memory that holds it.
 pub const ITEM_BYTES: usize = 40;
 /// What an operation may keep in memory, its reply included.
 pub const HELD_BYTES_MAX: usize = 72 << 20;
@@ -25,18 +25,19 @@ pub const LABEL_BYTES_MAX: usize = 256;
 /// The longest condition. The head of an HTTP request is shorter.
 pub(crate) const CONDITION_BYTES_MAX: usize = 64 << 10;
 
-/// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
+/// A bound for numbers from other nodes. No real revision, count or time gets this far, and sums of such numbers don't
+/// overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 61;
 
 /// How large a job may be. It travels to the leader in one message, its result is one entry of the log, and its replies
 /// are one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JobLimits {
-    /// Its encoding.
+    /// The size of the encoded job.
     pub job_bytes: usize,
-    /// What it may write and publish: the values that it can carry, with the records around them.
+    /// What the job may write and publish: the values that it can carry, with the records around them.
     pub writes_bytes: usize,
-    /// Its replies.
+    /// The size of the job's replies.
     pub replies_bytes: usize,
     /// Writes and replies together.
     pub done_bytes: usize,

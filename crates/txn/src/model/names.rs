@@ -24,20 +24,20 @@ pub type Name = Bytes;
 
 pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
-/// The state of a split bucket's group.
+/// The record with the state of a split bucket's group.
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
 pub(crate) const TXN_RECORDS: &[u8] = b"\0\0B";
 pub(crate) const NOTES: &[u8] = b"\0\0N";
-/// What a transaction has the groups do to their topics. No such record is ever stored.
+/// The space in which a transaction tells groups what to do to their topics. No such record is ever stored.
 pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
-/// When the groups were split.
+/// The space of the records of splits.
 pub(crate) const SPLITS: &[u8] = b"\0\0E";
-/// The spaces of a language's own records that every group has. All its others lie in the slots of their places.
+/// The spaces of a language's own records that every group has. Its other records belong to the slots of their places.
 pub const SHARED_SPACES: &[u8] = b"MNOSTWZ";
 /// In a split bucket: the revision of the last change of the records that all groups have. Its name is the highest, so
 /// a copy that is cut short lacks it.
 pub const STAMP: Name = Bytes::from_static(b"\xfe\xffZ\0\0\0\0\0");
-/// The lasting space whose names are a time and a key.
+/// The [lasting] space whose names are a time and a key.
 pub const TIMED_KEYS: u8 = b'e';
 /// In a split bucket, the 14 bits of a place above these are the slot.
 const BITS_BELOW_SLOT: u32 = 26;
@@ -75,7 +75,7 @@ pub(crate) fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
     joined(&prefix, parts)
 }
 
-/// `None` if it is no element.
+/// The place in the name of an element; `None` for any other name.
 pub(crate) fn place_of_element(name: &[u8]) -> Option<u64> {
     let front = name.first_chunk::<8>().filter(|front| front[2] == b'E')?;
     Some(u64::from_be_bytes(*front) % PLACES)
@@ -95,12 +95,13 @@ pub(crate) fn note(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
-/// A note in a split bucket. It belongs to the slot of its id.
+/// The name of a note in a split bucket. It belongs to the slot of its id.
 pub(crate) fn note_at(revision: u64, id: u64) -> Name {
     joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
 }
 
-/// The same for a trim. It must not replace the note of a key that was deleted at this revision.
+/// Like [`note_at`], for a trim. Its suffix keeps it from replacing the note of a key that was deleted at this
+/// revision.
 pub(crate) fn trim_note_at(revision: u64, id: u64) -> Name {
     joined(&note_at(revision, id), &[b"t"])
 }
@@ -109,13 +110,14 @@ pub(crate) fn txn_record(index: u32) -> Name {
     joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
 }
 
-/// A record for a topic, in the group that has the slot. Without a slot it closes the topic in all groups.
+/// The name under which a transaction appends to a topic, in the group that has the slot. Without a slot, it closes the
+/// topic in all groups.
 pub(crate) fn topic_change(slot: Option<u16>, revision: u64, topic: u64) -> Name {
     let place = slot.map_or(PLACES - 1, |slot| place_in(slot, 0));
     joined(&front(0, b'D', place), &[&revision.to_be_bytes(), &topic.to_be_bytes()])
 }
 
-/// It lies in its group's first slot, and so never moves.
+/// The name of a split's record. It belongs to its group's first slot, and so never moves.
 pub(crate) fn split(first: u16, revision: u64) -> Name {
     joined(&front(0, b'E', place_in(first, 0)), &[&revision.to_be_bytes()])
 }
@@ -130,7 +132,7 @@ pub(crate) fn request(hash: u64, key: &[u8]) -> Name {
     joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
 }
 
-/// A name that a flush leaves alone.
+/// The name of a *lasting* record: one that no flush deletes.
 pub fn lasting(space: u8, rest: &[u8]) -> Name {
     joined(&front(0, b'L', space.into()), &[rest])
 }
@@ -162,13 +164,13 @@ pub fn is_name(name: &[u8]) -> bool {
     (8..=4096).contains(&name.len())
 }
 
-/// True for a name that the feed and backups have: any but those of root, answers and the feed itself.
+/// True for the name of a record that the feed and backups include: any but the root, answers and the feed itself.
 #[inline]
 pub fn is_data(name: &[u8]) -> bool {
     is_name(name) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
 }
 
-/// The next range of such names, and where the one after it begins.
+/// The next range of [data](is_data) names, and where the range after it begins.
 pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
     let (first, second) = (start_of(b"\0\0L"), start_of(b"\0\0S"));
     let from = start_of(&from[..from.len().min(4097)]);
@@ -182,11 +184,11 @@ pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
 /// Which groups of a split bucket have a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// The one that owns this slot.
+    /// The group that owns this slot.
     Slot(u16),
-    /// All have the same, such as libraries. Only their [caches of scripts](crate::scripts) may differ.
+    /// All groups have the same record, such as a library. Only their [script caches](crate::scripts) may differ.
     Everywhere,
-    /// Each has its own: root, answers, feed and ledger.
+    /// Each group has its own: root, answers, feed and prepared transactions.
     Group,
 }
 
@@ -213,13 +215,13 @@ pub fn slot_in(name: &[u8]) -> u16 {
     u16::from_be_bytes([3, 4].map(|at| name.get(at).copied().unwrap_or(0))) >> 2
 }
 
-/// The lowest name in this slot that has the generation and the space of another.
+/// The lowest name in `slot` with the same generation and space as `name`.
 pub(crate) fn at_slot(name: &[u8], slot: u16) -> Name {
     start_of(&[&name[..3], &(slot << 2).to_be_bytes()].concat())
 }
 
-/// True for a record that counts for the size: a head or an element, or one of a language's items in the spaces 0 to 7
-/// and `I`. A job must have read such a record before it replaces it.
+/// True for a record that counts towards the size: a head or an element, or one of a language's items in the spaces 0
+/// to 7 and `I`. A job must have read such a record before it replaces it.
 #[inline]
 pub(crate) fn has_weight(name: &[u8], generation: u16) -> bool {
     match name {
@@ -252,8 +254,8 @@ pub(crate) fn place_in(slot: u16, hash: u64) -> u64 {
     (u64::from(slot) << BITS_BELOW_SLOT) | (hash % (1 << BITS_BELOW_SLOT))
 }
 
-/// The id whose elements lie in this slot. Each revision below 2^50 gives another one. Only many rescues lead beyond
-/// that, and then ids go on at a place that is as good as random.
+/// A new id whose elements belong to this slot. Each revision below 2^50 gives another id. Only many rescues lead
+/// beyond that, and then ids continue at an effectively random point.
 pub(crate) fn id_in(slot: u16, revision: u64) -> u64 {
     let revision = revision ^ mixed(revision >> 50);
     unmixed((u64::from(slot) << 50) | (revision.reverse_bits() >> 14))

@@ -8,19 +8,21 @@ use crate::model::names;
 use crate::model::page::Range;
 use crate::model::root::GENERATIONS;
 
-/// Names records that belong to no key: `generation | id, or 0 for the whole generation | name to go on from`.
+/// Points to orphaned records: those under an id, or those of a whole generation. It is stored as `generation | id, or
+/// 0 for the whole generation | name to continue from`.
 pub(crate) struct Note {
     pub generation: u16,
     pub id: Option<u64>,
     pub from: Bytes,
 }
 
-/// `0 | id | number`. A note of a deleted key begins with a generation, which is never 0.
+/// The note of a trim, stored as `0 | id | number`. The note of a deleted key begins with a generation, which is never
+/// 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trim {
-    /// The records lie under it. The key may be gone, or have another name.
+    /// The id under which the trimmed records are stored. Their key may have been deleted or renamed.
     pub id: u64,
-    /// The language's own, to tell the trims of one id apart.
+    /// Chosen by the language, to tell the trims of one id apart.
     pub number: u64,
 }
 

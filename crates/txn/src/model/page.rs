@@ -79,12 +79,12 @@ impl Range {
         }
     }
 
-    /// The names in it, to look up in a map.
+    /// The range of names, in the form that a map's `range` takes.
     pub fn names(&self) -> std::ops::Range<&Name> {
         &self.start..(&self.end).max(&self.start)
     }
 
-    /// Leaves what remains after a page with this [`Page::next`].
+    /// Shrinks the range to what remains after a page with this [`Page::next`].
     pub fn advance(&mut self, next: Option<Bytes>) {
         match (next, self.direction) {
             (Some(next), Direction::Forwards) => self.start = next,
@@ -102,7 +102,8 @@ impl Page {
         Page { records, next: None }.cut(records_max, direction)
     }
 
-    /// The page after newer writes; `None` is a deletion. They lie in the range, and come in its direction.
+    /// The page with newer writes applied; `None` is a deletion. The writes lie in the range, and come in its
+    /// direction.
     pub fn overlaid<'a>(self, range: &Range, newer: impl Iterator<Item = (&'a Name, Option<&'a Bytes>)>) -> Page {
         let (direction, records_max, next) = (range.direction, range.records_max.max(1) as usize, self.next);
         let is_covered = |name: &Name| match (&next, direction) {
@@ -125,7 +126,7 @@ impl Page {
         Page { records, next }.cut(records_max, direction)
     }
 
-    /// For a page that another node has sent.
+    /// True if the page is a valid answer for the range. It checks pages that another node has sent.
     pub(crate) fn fits(&self, range: &Range) -> bool {
         let is_inside = |name: &Name| is_name(name) && range.names().contains(&name);
         let continues = |next: &Name| (&range.start..=&range.end).contains(&next);

@@ -6,17 +6,19 @@ use serde::{Deserialize, Serialize};
 use crate::model::codec::{decode, encode};
 use crate::model::slots::{SLOTS, SlotRange};
 
-/// What a job lacks.
+/// What a job needs in order to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Need {
+    /// Access to this slot.
     Slot(u16),
-    /// A look at all groups, which need not show one moment.
+    /// A read of all groups, which need not be a consistent snapshot.
     AllGroups,
     /// Locks on all slots.
     Bucket,
-    /// The same, and all groups at one revision.
+    /// Exclusive locks on all slots, so that the commit brings all groups to one revision.
     Alignment,
-    /// Locks on a range. A group says this only with `Moment::has_split_recovery`.
+    /// Locks on a range of slots. A group asks for this only with
+    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery).
     Range(SlotRange),
 }
 
@@ -28,9 +30,10 @@ pub struct Redirect {
     pub end: u16,
 }
 
+/// Why a job can't continue where it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// [`SLOTS`] while the group serves none.
+    /// This slot is locked. It is [`SLOTS`] while the group serves no slot.
     Locked(u16),
     Needs(Need),
 }

@@ -32,13 +32,13 @@ pub(crate) struct Root {
     pub expiry_held_until_ms: u64,
     /// The size of a bucket that has a limit, once it is counted.
     pub bytes: Option<u64>,
-    /// In version 2, this and `restored` stand before the two fields above.
+    /// In version 2, `feed` and `restored` are stored before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
     /// In a split bucket: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
     /// stored in version 4, after the date of the feed.
     pub calendar_shift_ms: Option<u64>,
-    /// Heads lie in the order of their slots. It is not stored.
+    /// Heads are ordered by their slots. This field is not stored.
     pub is_split: bool,
 }
 
@@ -48,19 +48,19 @@ pub(crate) struct Feed {
     pub topics: u64,
     /// How long the bucket's topic keeps its records; 0 while it is off.
     pub kept_ms: u64,
-    /// The sweep turns it off after this time of the group.
+    /// The sweep turns the bucket's topic off after this time of the group.
     pub until_ms: u64,
-    /// In a bucket that is split, or may be: no later record has an earlier date. It is stored in version 3, after
-    /// `restored`.
+    /// In a bucket that is split, or may be: no later record has an earlier wall-clock time. It is stored in version 3,
+    /// after `restored`.
     pub wall_ms: u64,
 }
 
-/// All zero in a bucket that does not come from a backup.
+/// The state of a restore. All zero in a bucket that does not come from a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Restored {
     /// The highest stage that was loaded.
     pub stage: u64,
-    /// Rescues raise revisions from here.
+    /// The first revision after the restore. The revisions of rescues are added to it.
     pub revision_min: u64,
     /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
     /// too.
@@ -73,8 +73,8 @@ impl Feed {
         self.kept_ms > 0
     }
 
-    /// The date of a change in a split bucket. It is no earlier than that of any change that it depends on, so the
-    /// changes up to a date make a consistent state.
+    /// The wall-clock time for a change in a split bucket. It is no earlier than that of any change that it depends on,
+    /// so the changes up to a given time make a consistent state.
     pub(crate) fn date(&mut self, context: &JobContext) -> u64 {
         if !context.is_wall_unsound || self.wall_ms == 0 {
             self.wall_ms = self.wall_ms.max(context.wall_ms);
@@ -86,7 +86,7 @@ impl Feed {
 impl Restored {
     pub(crate) const FINISHED: u64 = u64::MAX;
 
-    /// True while the records don't fit the root, so that nothing may be swept or evicted.
+    /// True during a restore. The records don't match the root then, so nothing may be swept or evicted.
     #[inline]
     pub(crate) fn is_loading(self) -> bool {
         (1..Self::FINISHED).contains(&self.stage)
@@ -107,7 +107,8 @@ impl Root {
         }
     }
 
-    /// Keys of one class share their last deletion. There are as many classes as slots, but a tag does not choose one.
+    /// The key's class for `WATCH`: the leader remembers only the last deletion in each class. There are as many
+    /// classes as slots, but a hash tag does not choose the class.
     pub(crate) fn class(&self, key: &[u8]) -> u16 {
         XxHash3_64::oneshot_with_seed(self.salt, key) as u16 % SLOTS
     }
@@ -122,7 +123,7 @@ impl Root {
         out.into()
     }
 
-    /// It is written in the oldest version that holds it.
+    /// Encodes the root in the oldest version that can hold it.
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let (feed, restored) = (self.feed, self.restored);
         let version = match self.calendar_shift_ms {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A SHA-1 in hexadecimal.
+/// The length of a SHA-1 in hexadecimal.
 pub const SHA_BYTES: usize = 40;
 
 // The records:
@@ -31,11 +31,12 @@ pub(crate) struct Script {
     pub sha: Bytes,
     pub shelf: Shelf,
     pub text: Bytes,
-    /// The last flush that its source had seen. A group that has seen a later one refuses it.
+    /// The revision of the last flush that the script's source had seen. A group that has seen a later flush refuses
+    /// the script.
     pub flushed: u64,
 }
 
-/// True for a record that may differ from group to group.
+/// True for a record of the script cache, which may differ from group to group.
 pub(crate) fn is_cached(name: &[u8]) -> bool {
     matches!(space_of(name), Some(TEXTS | SHELVES))
 }
@@ -52,7 +53,7 @@ impl Script {
     }
 }
 
-/// The space of a name that [`lasting`] has made.
+/// The space of a name that [`lasting`](crate::names::lasting) has made.
 pub(crate) fn space_of(name: &[u8]) -> Option<u8> {
     name.strip_prefix(b"\0\0L\0\0\0\0")?.first().copied()
 }

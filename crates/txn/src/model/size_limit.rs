@@ -1,17 +1,17 @@
 //! A bucket's size limit, and the policy by which keys are evicted above it.
 
-/// A bucket's limit.
+/// A bucket's size limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
-    /// 0 for none.
+    /// 0 for no limit.
     pub bytes_max: u64,
     pub eviction: Eviction,
 }
 
-/// Which keys go: Redis's `maxmemory-policy`. The numbers are stored.
+/// Which keys are evicted: Redis's `maxmemory-policy`. The discriminants are stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Eviction {
-    /// None: operations that add data are refused.
+    /// No key is evicted, and operations that add data are refused.
     #[default]
     Never = 0,
     AllKeysLru = 1,
@@ -24,7 +24,7 @@ pub enum Eviction {
 }
 
 impl Eviction {
-    /// By their numbers.
+    /// All policies, indexed by their discriminants.
     pub const ALL: [Self; 8] = [
         Self::Never,
         Self::AllKeysLru,
@@ -35,7 +35,7 @@ impl Eviction {
         Self::VolatileRandom,
         Self::VolatileTtl,
     ];
-    /// Likewise.
+    /// Their names in Redis, in the same order.
     pub const NAMES: [&str; 8] = [
         "noeviction",
         "allkeys-lru",
@@ -55,7 +55,7 @@ impl Eviction {
         Self::ALL.into_iter().find(|policy| policy.name() == name)
     }
 
-    /// True if only keys with a ttl may go.
+    /// True if only keys with a ttl may be evicted.
     pub(crate) fn is_volatile(self) -> bool {
         matches!(
             self,

@@ -28,7 +28,7 @@ pub fn slot_of(key: &[u8]) -> u16 {
 
 /// A hash tag, with its braces, that puts a key into this slot.
 pub fn tag_of(slot: u16) -> [u8; 4] {
-    /// Four pairs of bytes lead to each slot. The lowest stays.
+    /// Four pairs of bytes lead to each slot. The lowest is written last, and so is used.
     static TAGS: LazyLock<Vec<[u8; 4]>> = LazyLock::new(|| {
         let mut tags = vec![[0; 4]; SLOTS.into()];
         let all = (0..=u16::MAX)
@@ -70,7 +70,7 @@ impl SlotRange {
         self.first >= self.end
     }
 
-    /// True if it has some slots, and no others than there are.
+    /// True if the range is not empty, and has only slots that exist.
     pub fn is_valid(self) -> bool {
         !self.is_empty() && self.end <= SLOTS
     }
@@ -134,7 +134,7 @@ impl SlotSet {
         })
     }
 
-    /// For a set that another node has sent.
+    /// True if the ranges are valid, ascending and don't touch. It checks sets that another node has sent.
     pub(crate) fn is_valid(&self) -> bool {
         let is_ordered = self.0.windows(2).all(|pair| pair[0].end < pair[1].first);
         is_ordered && !self.0.is_empty() && self.0.iter().all(|range| range.is_valid())

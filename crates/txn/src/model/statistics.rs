@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The keys of a bucket.
+/// The key counts of a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
-    /// With expired keys that are not deleted yet. Exact, unless a group of a split bucket has not answered.
+    /// Includes expired keys that are not deleted yet. Exact, unless a group of a split bucket has not answered.
     pub keys: u64,
     /// How many have a ttl; an estimate if there are thousands.
     pub expiring_keys: u64,
-    /// What is left of their ttls.
+    /// The mean time that those keys have left.
     pub mean_ttl_ms: u64,
 }

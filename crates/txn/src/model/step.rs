@@ -15,7 +15,7 @@ pub enum Step {
     Get(Name),
     /// A page of the latest records.
     Scan(Range),
-    /// It has worked for about a millisecond, and lets the node do other things.
+    /// The job has worked for about a millisecond, and lets the node do other things.
     Pause,
     /// The job is over.
     Done(Done),
@@ -40,37 +40,39 @@ pub struct Done {
     pub ending: Ending,
     /// Each record once; `None` deletes the record.
     pub writes: Vec<(Name, Option<Bytes>)>,
-    /// The type and key of all that got elements. Jobs that wait for one of them should run again.
+    /// The type and key of each collection that got elements. Jobs that wait for one of them should run again.
     pub signals: Vec<Bytes>,
     /// Channels and messages, to be sent once the writes are committed.
     pub published: Vec<(Bytes, Bytes)>,
-    /// For the statistics.
+    /// Counts for the metrics.
     pub deleted: Deleted,
-    /// The answer may leave before anything is committed: the caller checks it later.
+    /// The answer may be sent before the writes are committed or the leader is confirmed: the caller validates it
+    /// later.
     pub is_provisional: bool,
     /// All jobs that wait should run again.
     pub wakes_all: bool,
     /// The sweep has work that should not wait.
     pub wakes_sweep: bool,
-    /// What the sweep can't do within its group. The node runs these as it would a client's, once all that the sweep
-    /// has seen is committed. They may fail, and nobody is told.
+    /// Work that the sweep can't do within its group. The node runs these jobs as it would a client's, once all that
+    /// the sweep has seen is committed. They may fail, and nobody is told.
     pub jobs: Vec<Job>,
 }
 
 /// How a job has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// It has run, now or earlier.
+    /// The job has run, now or earlier.
     Answered(Replies),
-    /// It waits for one of these signals. No answer is stored; the driver runs the job again.
+    /// The job waits for one of these signals. No answer is stored; the driver runs the job again.
     Waits(Vec<Bytes>),
-    /// It would wait, and may not.
+    /// The job would wait, but its time to wait is over.
     TimedOut(Replies),
-    /// It has met a lock, and runs again at this signal.
+    /// The job has met a lock, and runs again at this signal.
     Blocked(Bytes),
-    /// It needs slots that the group lacks. This call has done nothing, and never will.
+    /// The job needs slots that the group lacks. This call has done nothing, and never will.
     Redirected(Redirect),
-    /// It did not run now, and its answer is not known: the caller has made a later call, or the record is unreadable.
+    /// The job did not run now, and its answer is not known: the caller has made a later call, or the record is
+    /// unreadable.
     Stale,
     /// A piece of the expiry sweep is over.
     Swept {

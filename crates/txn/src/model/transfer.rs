@@ -8,7 +8,7 @@ use crate::model::page::{Range, Write};
 use crate::model::script_records;
 use crate::model::slots::SlotRange;
 
-/// True for a record that travels between groups. Each makes its own index of expiries.
+/// True for a record that is sent between groups. The expiry index is not: each group derives its own.
 pub(crate) fn is_shipped(name: &[u8]) -> bool {
     names::is_name(name) && name[0] != 0xff && names::owner_of(name) != Owner::Group && !names::is_expiry(name)
 }
@@ -18,7 +18,7 @@ pub(crate) fn are_shipped(writes: &[Write]) -> bool {
     writes.iter().all(|(name, _)| is_shipped(name) && has_short_key(name))
 }
 
-/// The next range of names that may have a slot or lie everywhere, and where the one after it begins.
+/// The next range of names that may belong to a slot or to all groups, and where the range after it begins.
 pub(crate) fn slotted_from(from: Name) -> (Range, Option<Name>) {
     // The results of writes with request ids lie among the answers.
     let (start, end) = (names::start_of(names::ANSWERS), names::end_of(names::ANSWERS));
@@ -41,7 +41,8 @@ pub(crate) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool 
     is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
 }
 
-/// All but expiries lie in the order of their slots, so those that stay need not be read.
+/// Moves a scan's cursor forward to `slots`. All records but expiries are in the order of their slots, so those that
+/// stay with the parent need not be read.
 pub(crate) fn skip_to(from: Name, slots: SlotRange) -> Name {
     match (&from[..], names::owner_of(&from)) {
         ([0, 0, ..] | [_, _, b'X', ..], _) => from,

@@ -1,7 +1,8 @@
 //! A group's part in watches, backups and restores.
 //!
-//! A group has *closed* a revision if its own is that high, and no writer's lock was granted below it. No change will
-//! get that revision or a lower one then. Feed records stay in the group that wrote them, also when their slots leave.
+//! A group has *closed* a revision if its own revision is that high, and no lock that a writer holds was granted below
+//! it. No further change will then get that revision or a lower one. Feed records stay in the group that wrote them,
+//! even when a split moves their slots.
 
 use bytes::Bytes;
 
@@ -22,9 +23,9 @@ use crate::state::group::Rebuild;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// The stage of a group that has all its records, and goes through them.
+/// The restore stage of a group that has loaded all records, and is rebuilding its key count and its expiry index.
 const REBUILDING: u64 = Restored::FINISHED - 1;
-/// A reader holds so many bytes of each group's feed, and the rest of a revision.
+/// A reply has about this many bytes of feed, plus the rest of the last revision. The reader holds one for each group.
 const TAIL_BYTES: usize = 128 << 10;
 
 pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply> {
@@ -38,7 +39,7 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
             return Ok(Reply::Refused(Refusal::TooOld { floor }));
         }
     }
-    // A full disk may take no entry, and reads would wait behind it.
+    // Raising the revision is a write. A full disk may not take its log entry, and reads would wait behind that.
     if !tx.context().is_full {
         checkpoints::raise(tx, revision_min);
     }
@@ -104,7 +105,7 @@ pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
     }
     for (mut name, record) in writes {
         if names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
-            // The original had another salt.
+            // The name of a head has a salted hash, and the original bucket had another salt.
             let (generation, key) = (names::generation_of(&name), &name[8..]);
             name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
         }
@@ -113,7 +114,8 @@ pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
     Reply::Done
 }
 
-/// The records come from groups with other times, so expiries are set anew by the calendar.
+/// Rebuilds the key count and the expiry index for one page of the restored records, and ends the restore after the
+/// last. The records come from groups with other clocks, so expiries are recomputed from their wall-clock times.
 pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> Reply {
     let root = tx.state().root;
     if root.restored.stage == Restored::FINISHED {

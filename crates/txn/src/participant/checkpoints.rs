@@ -1,5 +1,5 @@
-//! A group's part in [`Checkpoint`]s. It tells how far it has come, rises when it is asked to, and asks for a
-//! checkpoint while it has changes that none covers. The group of slot 0, which never moves, stores them.
+//! A group's part in [`Checkpoint`]s. It reports its revisions, raises them on request, and asks for a checkpoint while
+//! it has changes that none covers. The group of slot 0, which never changes, stores the checkpoints.
 //!
 //! ```text
 //! record:  0 | 'F' | place 0 | TOPIC (8) | since (8) | 0 (4)     start | the group's time
@@ -21,28 +21,28 @@ use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
-/// No language's topic has this number, since those are revisions.
+/// The pseudo-topic under which checkpoints are stored. Real topics are numbered by revisions, which stay below it.
 const TOPIC: u64 = 1 << 62;
-/// While a bucket is written and its feed is on, it gets a checkpoint this often, in milliseconds. That costs two
-/// entries in each group, and bounds what a watch from a bare revision shows too early.
+/// While a bucket is written and its feed is on, it gets a checkpoint this often, in milliseconds. Each costs two log
+/// entries in every group. The interval bounds how many older changes a watch from a bare revision replays.
 pub(crate) const EVERY_MS: u64 = 1_000;
-/// After a pause so many may follow each other, so that an occasional write is covered at once.
+/// After an idle period this many checkpoints may follow each other, so that an occasional write is covered at once.
 pub(crate) const BURST: u64 = 8;
-/// A checkpoint stays for so long after the next one, or for as long as the feed's records.
+/// A checkpoint is retained for this long after the next one was made, or for the feed's retention if that is longer.
 pub(crate) const KEPT_MS_MIN: u64 = 60_000;
-/// Each new checkpoint deletes at most so many old ones.
+/// Each new checkpoint deletes at most this many old ones.
 const DELETED_MAX: u32 = 4;
 
-/// What a leader remembers for its term. A new one takes its group for just changed.
+/// What a leader remembers about checkpoints. A new leader assumes that its group has just changed.
 #[derive(Default)]
 struct CheckpointState {
-    /// The revisions after `changed` up to `raised` were skipped.
+    /// The revisions after `changed` up to `raised` were skipped, and so stand for no change.
     pub changed: Cell<u64>,
     raised: Cell<u64>,
     /// The start of the last checkpoint.
     covered: Cell<u64>,
     asks_at_ms: Cell<u64>,
-    /// Each turn moves it on by `EVERY_MS`. It may be a burst ahead of the time.
+    /// The rate limiter's clock. Each permitted checkpoint advances it by `EVERY_MS`, up to a burst ahead of the time.
     turns_until_ms: Cell<u64>,
     /// No stored checkpoint has a lower `since`.
     oldest: Cell<u64>,
@@ -64,7 +64,7 @@ impl CheckpointState {
     }
 }
 
-/// Skips to a revision, which wakes the feed's readers.
+/// Raises the group's revision without a change, and wakes the feed's readers.
 pub(crate) fn raise(tx: &Tx, revision: u64) {
     let memo = tx.memo::<CheckpointState>();
     let state = &mut *tx.state();
@@ -79,7 +79,8 @@ pub(crate) fn raise(tx: &Tx, revision: u64) {
     }
 }
 
-/// A transaction may be applied at a revision that the group has skipped since it granted the lock.
+/// Records a transaction as a change. It may be applied at a revision that the group has skipped since it granted the
+/// lock.
 pub(crate) fn on_transaction(tx: &Tx, revision: u64) {
     tx.memo::<CheckpointState>()
         .changed
@@ -97,7 +98,7 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     } else if context.is_full && must_write {
         return Ok(Reply::Refused(Refusal::DiskFull));
     }
-    // A full disk may take no entry, and reads would wait behind it.
+    // A full disk may not take the log entry, and reads would wait behind that.
     if !context.is_full {
         tx.keep_feed(alignment.kept_ms, revision).await?;
     }
@@ -126,8 +127,9 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     }))
 }
 
-/// True if the feed must not begin after this revision yet. A writer of all slots may be a mark, whose backup needs the
-/// feed from the revision of its grant on. The group can rise beyond that meanwhile, as when a split begins.
+/// True if the feed must not be turned on at this revision yet. A prepared transaction may be too large to log twice.
+/// Or a writer that holds all slots may be a mark, whose backup needs the feed from the revision of its grant on, while
+/// the group has risen beyond that, as it does when a split begins.
 fn bars_feed(tx: &Tx, revision: u64) -> bool {
     let state = &mut *tx.state();
     let group = state.group();
@@ -142,7 +144,7 @@ fn read(name: &[u8], record: &[u8]) -> Option<(u64, StoredCheckpoint)> {
     Some((names::split_feed_record(name)?.0, decode(record)?))
 }
 
-/// The last checkpoint that holds for a revision. Each earlier one holds too, so a damaged one is passed over.
+/// The latest checkpoint that applies to a revision. Every earlier one applies too, so a damaged one is skipped.
 pub(crate) async fn find(tx: &Tx, revision: u64) -> Checkpoint {
     let mut walk = Walk::backwards(name_of(0), name_of(revision + 1), 1);
     while let Some((name, record)) = walk.next(tx).await {
@@ -166,7 +168,8 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
             break;
         };
         let stored = read(&name, &record);
-        // An idle bucket hands out the revisions of an old checkpoint, so that ages from the time of the next one.
+        // An idle bucket keeps handing out revisions that need an old checkpoint, so a checkpoint ages only from when
+        // the next one was made.
         if (stored.as_ref()).is_some_and(|(_, next)| next.time_ms.saturating_add(kept_ms) >= time_ms) {
             break;
         }
@@ -190,7 +193,8 @@ pub(crate) fn take_turn(tx: &Tx) -> Reply {
     Reply::Done
 }
 
-/// True if the sweep is to ask for a checkpoint. The pool of tables has a feed for its backups, but no watchers.
+/// True if the sweep is to ask for a checkpoint. The tables' bucket needs none: it has a feed for its backups, but no
+/// watchers.
 #[inline]
 pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     if !tx.is_split() || !tx.state().root.feed.is_on() {
@@ -201,7 +205,7 @@ pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     is_uncovered && context.time_ms >= memo.asks_at_ms.get() && context.has_split_recovery && !context.may_split
 }
 
-/// A part of the sweep.
+/// Has the node start a checkpoint if one is wanted. It runs as a part of the sweep.
 pub(crate) fn ask_for_checkpoint(tx: &Tx) {
     if wants_checkpoint(tx) {
         tx.memo::<CheckpointState>()

@@ -1,8 +1,10 @@
-//! A group's part in a transaction. The first of its groups is its *home*, which is not prepared but decides.
+//! A group's part in a two-phase commit. A transaction's first group is its *primary participant*, which does not
+//! prepare, but decides the outcome.
 //!
 //! Grants and reads are answered at once, from records that may never be committed. That is safe, because every
-//! transaction later shows its tickets in a request that is answered only once all before it is committed, and a
-//! majority has confirmed the leader. A home that has lost the lock never gets its ticket back, so "aborted" is final.
+//! transaction later shows its tickets in a request that is answered only once all earlier writes are committed, and a
+//! majority has confirmed the leader. A primary that has lost the lock never grants its ticket again, so "aborted" is
+//! final.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +28,8 @@ use crate::state::group::prepared::{Decision, TxnRecord};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
+/// Serves [`Request::Lock`](crate::protocol::requests::Request::Lock): takes the lock, and prefetches what the job will
+/// read.
 pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     // Nothing can be evicted from slots that are locked, so a writer's room is made first.
     if wanted.mode == LockMode::Exclusive && tx.state().has_size() {
@@ -92,7 +96,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     }))
 }
 
-/// [`Grant::deleted`] and [`Appendix::deletions`].
+/// Computes [`Grant::deleted`] and [`Appendix::deletions`].
 fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
     let classes = keys.iter().map(|key| state.root.class(key));
     let lasts = classes.map(|class| (class, state.deletions.last(class)));
@@ -105,7 +109,7 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
     }
 }
 
-/// Answers the ticket.
+/// Grants a lock or queues the request. Returns the lock's ticket, or else the reply that refuses it.
 pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) -> std::result::Result<u64, Reply> {
     let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
     state.write_set.is_provisional = true;
@@ -114,7 +118,7 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
     let group = state.scope.group_mut().expect("the job runs in a group");
     group.locks.waiters.remove(&txn);
     if let Some(lock) = group.locks.held.get_mut(&txn) {
-        // The release of the earlier grant may still be on its way.
+        // The release of the earlier grant may still be on its way. With a new ticket, it can't end this one.
         if wanted.round > lock.round && lock.prepared.is_none() {
             (lock.ticket, lock.round) = (ticket, wanted.round);
         }
@@ -123,7 +127,8 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
             .ok_or(Reply::Lost);
     }
     let mut own = group.slots();
-    // After a rescue it may have old records of others' slots. They are there only to be copied.
+    // After a rescue the group may have old records of other groups' slots. Only the split that copies them may lock
+    // them.
     if group.copy.as_ref().is_none_or(|copy| slots.ranges() != [copy.slots]) {
         own.end = own.end.min(mapped_end.unwrap_or(SLOTS));
     }
@@ -133,7 +138,7 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
         group.locks.request(wanted, node, now_ms)
     } else {
         group.locks.release(txn, &mut state.write_set.plain_signals);
-        // The asker changes its map, so the handover must be committed.
+        // The coordinator changes its map on this reply, so the handover must be committed first.
         state.write_set.is_provisional = active(Mutant::MovedBeforeCommit);
         return Err(Reply::Moved(own.end));
     };
@@ -181,11 +186,13 @@ pub(crate) async fn scan(tx: &Tx, held: LockHandle, range: Range) -> Reply {
 
 pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {
     state.write_set.is_provisional = true;
-    // No ticket fits, and none is needed.
+    // The look-up renews the lock even though the ticket is wrong.
     state.lock_of(LockHandle { txn, ticket: 0 });
     Reply::Done
 }
 
+/// Serves [`Request::Confirm`](crate::protocol::requests::Request::Confirm): unlocks a reader, and says whether it has
+/// held its lock all along.
 pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
     if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
         return Reply::Lost;
@@ -195,7 +202,8 @@ pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
     Reply::Done
 }
 
-/// Nothing comes between the unlocking and the wait, so no element is missed. When it runs again, the lock is gone.
+/// Serves [`Request::Await`](crate::protocol::requests::Request::Await). It unlocks and begins to wait in one job, so
+/// no element is missed. When the job is woken and runs again, the lock is gone, so it just answers.
 pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> Reply {
     state.write_set.is_provisional = true;
     if confirm(state, held) == Reply::Done {
@@ -204,6 +212,8 @@ pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> 
     Reply::Done
 }
 
+/// Serves [`Request::Prepare`](crate::protocol::requests::Request::Prepare): stores the effects, so that any later
+/// leader can apply them.
 pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber, effects: Effects) -> Reply {
     state.write_set.is_provisional = active(Mutant::YesBeforeCommit);
     if active(Mutant::PrepareWithoutLock) && !state.group().locks.held.contains_key(&held.txn) {
@@ -241,6 +251,8 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
     Reply::Done
 }
 
+/// Serves [`Request::Decide`](crate::protocol::requests::Request::Decide) at the primary participant: applies its
+/// effects, and stores the decision for the others.
 pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
     let first_slot = match tx.state().lock_of(held) {
         Some(lock) if lock.mode == LockMode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
@@ -269,6 +281,7 @@ pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, 
     Ok(Reply::Done)
 }
 
+/// Serves [`Request::End`](crate::protocol::requests::Request::End): applies or drops what is prepared, and unlocks.
 pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
     let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
     if let Some(Prepared { index, .. }) = prepared {
@@ -295,6 +308,8 @@ async fn apply(tx: &Tx, mut effects: Effects, first_slot: u16) -> Result<()> {
     effects.apply(tx, first_slot).await
 }
 
+/// Serves [`Request::Outcome`](crate::protocol::requests::Request::Outcome). A transaction with neither a decision nor
+/// a lock is aborted.
 pub(crate) fn outcome(state: &mut State, txn: TxnId) -> Reply {
     let group = state.group();
     if group.prepared_txns.decisions.contains_key(&txn) {

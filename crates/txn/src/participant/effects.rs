@@ -1,5 +1,5 @@
-//! What a transaction does in one group, and how a group takes over records that were made elsewhere. It gets heads and
-//! elements, and works out the rest by itself: the count of keys, the index of expiries, deletions and the feed.
+//! Applies records that were made elsewhere: by a transaction, or by the parent of a split. A group gets heads and
+//! elements, and derives the rest itself: the key count, the expiry index, the deletions for `WATCH`, and the feed.
 
 use bytes::Bytes;
 
@@ -16,12 +16,13 @@ use crate::state::leader::State;
 use crate::tx::Tx;
 
 impl Effects {
-    /// False if they are too large for the group, whose feed was turned on after it had granted the lock.
+    /// False if the effects are too large for the group, whose feed was turned on after it had granted the lock.
     pub(crate) fn fit(&self, state: &State) -> bool {
         !(state.root.feed.is_on() && self.is_large())
     }
 
-    /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
+    /// Applies the effects. `first_slot` is the lowest slot that the transaction has locked in this group. No `await`
+    /// may follow the call, because an abort would not roll back the leader's memory.
     pub(crate) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
         checkpoints::on_transaction(tx, self.revision);
         let may_align = !tx.context().has_split_recovery || self.signals.contains(&RECONCILED);
@@ -59,7 +60,7 @@ impl Effects {
         }
         tx.keep_feed(self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
-        // A transaction that was prepared before the rescue has a lower revision, and knows nothing of it.
+        // A transaction that was prepared before the rescue has a lower revision, and must not align the group.
         let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
         if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.context.revision_min;
@@ -71,7 +72,7 @@ impl Effects {
 }
 
 impl State {
-    /// Replaces `old` with a record from elsewhere.
+    /// Replaces `old` with a record that was made elsewhere, and updates all that the group derives from it.
     pub(crate) fn adopt(&mut self, name: Name, old: Option<Bytes>, mut record: Option<Bytes>, revision: u64) {
         if names::is_head(&name) {
             let key = &name[8..];
@@ -84,7 +85,7 @@ impl State {
         } else if name.starts_with(names::NOTES) {
             self.on_slotted_note(&name);
         } else if name.starts_with(names::ANSWERS) {
-            // The sweep goes by this group's time.
+            // Stored answers expire by this group's time, which differs from that of their origin.
             let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.context.time_ms);
             let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
             record = answer.map(|answer| {

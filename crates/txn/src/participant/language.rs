@@ -1,7 +1,7 @@
-//! Runs the requests of routines at a group's leader.
+//! Dispatches the requests of coordinator tasks at a group's leader.
 //!
-//! The driver may abort a request at any `await`, which takes back its records but nothing else. So each one changes
-//! the leader's memory only after its last `await`, or in a way that does no harm.
+//! The driver may abort a request at any `await`, which rolls back its records but not the leader's memory. So each
+//! request changes that memory only after its last `await`, or in a way that does no harm.
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ pub(crate) struct GroupLanguage;
 impl Language for GroupLanguage {
     const ID: LanguageId = GROUP_LANGUAGE;
 
-    /// It is decoded once, when it runs.
+    /// Accepts every job: a request is decoded and validated only once, when it runs.
     fn check(&self, job: Job) -> Option<Job> {
         Some(job)
     }
@@ -31,7 +31,7 @@ impl Language for GroupLanguage {
         {
             let state = &mut *tx.state();
             state.write_set.is_unchecked = true;
-            // What is prepared must be applied. Its coordinator has kept it within the limits.
+            // A prepared transaction must be applied whatever its size. Its coordinator has kept it within the limits.
             state.context.limits.writes_bytes = usize::MAX;
         }
         let reply = serve(&tx, request).await?;
@@ -100,7 +100,7 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
         Request::HasScripts(shas) => script_copies::has_scripts(tx, &shas).await,
-        // It may have lost a flush of the scripts.
+        // A rescue may have lost a flush of the script cache, so the script may be one that was flushed.
         Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,

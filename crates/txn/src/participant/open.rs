@@ -13,7 +13,7 @@ use crate::state::scope::Scope;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
-/// Reads the group's records, once in a term and before any job. A bucket that turns out to be whole has none.
+/// Reads the group's records, once in a term and before any job. A bucket that turns out to be unsplit has none.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let stored = match tx.get(&names::GROUP).await {
         Some(record) => GroupRecord::decode(&record),
@@ -25,7 +25,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
         stored: stored.filter(is_valid).ok_or(Error::Damaged)?,
         ..Group::default()
     };
-    // A stale read minds no lock.
+    // Stale reads ignore slot locks, so the locks of prepared transactions need not be restored for them.
     if !tx.context().keeps_expired {
         group.prepared_txns = PreparedTransactions::read(tx, &mut group.locks).await?;
     }
@@ -36,7 +36,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
 }
 
 impl PreparedTransactions {
-    /// Locks the slots of all that is prepared.
+    /// Reads the stored transactions, and locks the slots of the prepared ones again.
     pub(crate) async fn read(tx: &Tx, locks: &mut LockTable) -> Result<Self> {
         let (mut prepared_txns, mut entries) = (Self::default(), Walk::under(names::TXN_RECORDS, 16));
         while let Some((name, record)) = entries.next(tx).await {

@@ -4,8 +4,8 @@ use crate::model::names::{self, Owner};
 use crate::model::transfer::slotted_from;
 use crate::tx::Tx;
 
-/// Deletes a page of the records whose slots have left, unless they are kept; true if more is due. It must be the last
-/// part of its job.
+/// Deletes one page of the records whose slots have moved away, except those of retained copies; true if more is due.
+/// It must be the last part of its job, because it turns the job's feed off.
 pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     let (slots, from) = match tx.state().scope.group() {
         Some(group) if group.stored.has_orphaned_range => (group.slots(), group.orphaned_from.clone()),
@@ -15,7 +15,7 @@ pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     range.records_max = tx.context().background_page(range.records_max);
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
-    // They have not changed: another group has them.
+    // These deletions must not show in the feed: the keys still exist, in another group.
     state.settle();
     state.write_set.feed_buffer.is_on = false;
     let (mut keys, mut bytes) = (0, 0);

@@ -33,7 +33,8 @@ impl State {
         recovery_actions
     }
 
-    /// Ends the locks of silent or lost coordinators, and lists the transactions that have been in doubt for a while.
+    /// Releases the locks of silent or disconnected coordinators, and adds recovery actions for the transactions that
+    /// have been in doubt for a while.
     pub(crate) fn check_locks(&mut self) {
         let now_ms = self.context.time_ms;
         let Some(group) = self.scope.group_mut() else { return };

@@ -1,7 +1,7 @@
-//! The copies that a parent keeps of the slots that it has given up. Until every replica of the new group has them, a
-//! rescue may found that group anew from one that has not. The new group then gets them again from here.
+//! The copies that a parent retains of the slots that it has given up. Until every replica of the child has their
+//! records, a rescue may refound the child from a replica that lacks some. The child then gets them again from here.
 //!
-//! A kept copy is read without a lock: no client writes to it, and only flushes and dropped tables delete from it.
+//! A retained copy is read without a lock: no client writes to it, and only flushes and dropped tables delete from it.
 
 use crate::feed::language::RESTORE_STEP;
 use crate::model::error::Result;
@@ -18,7 +18,8 @@ use crate::state::leader::State;
 use crate::tx::Tx;
 
 impl State {
-    /// Leaves the copy that begins at this slot to the sweep. The caller saves the group's record.
+    /// Turns the retained copy that begins at this slot into an orphaned range, which the sweep deletes. The caller
+    /// saves the group's record.
     pub(crate) fn release_copy(&mut self, first: u16) {
         let foreign_bytes = self.foreign_bytes();
         let (own_keys, retained) = (self.own_keys(), &mut self.group().stored.recovery.retained);
@@ -55,7 +56,8 @@ pub(crate) fn release(state: &mut State, first: u16) -> Reply {
     Reply::Done
 }
 
-/// Each offer is another attempt, so that the new group takes pieces from one driver only.
+/// Serves [`Request::Offer`](crate::protocol::requests::Request::Offer). Each offer counts as a new split attempt, so
+/// that the child takes pieces from one task only.
 pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
@@ -79,7 +81,8 @@ pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     })))
 }
 
-/// A page of the kept records of these slots. The shared ones come when the groups are reconciled.
+/// Serves [`Request::Reread`](crate::protocol::requests::Request::Reread): a page of the retained records of these
+/// slots. The child gets the shared records later, when the groups are reconciled.
 pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let (range, after) = slotted_from(skip_to(from, slots));
     let page = tx.scan(range).await;
@@ -99,8 +102,9 @@ pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     Reply::Reread(piece, page.next.or(after))
 }
 
-/// The new group goes on with what it has got of the offer or, unless `is_copied`, with what the rescue has left it.
-/// Those records are older than the shared ones, so it is unaligned.
+/// Serves [`Request::Resume`](crate::protocol::requests::Request::Resume): the child takes its slots. If `is_copied`,
+/// it has the offered records, and otherwise what the rescue has left it. Either way its records are older than the
+/// shared ones, so it is unaligned.
 pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Reply> {
     let Offer {
         mut inheritance, fork, ..
@@ -121,13 +125,14 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
         }
         state.root
     };
-    // A group that was not rescued itself replaces one that the cluster has forgotten, whose tokens nobody knows.
+    // A child that was not rescued itself replaces a group that the cluster has forgotten. Nobody knows which fencing
+    // tokens that group has handed out, so revisions jump far ahead.
     let step = if tx.context().revision_min == 0 {
         RESTORE_STEP
     } else {
         0
     };
-    // Changes were lost, so no watch may go on.
+    // Changes were lost, so the feed's floor rises, and no watch can continue.
     let revision = inheritance.root().revision + step;
     inheritance.feed_floor = inheritance.feed_floor.map(|_| revision);
     inherit(tx, &inheritance, fork).await?;
@@ -137,10 +142,10 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
         state.group().stored.aligned_min = UNALIGNED;
         state.save_group();
     }
-    // It may have only some of the shared records.
+    // The child may have only some of the shared records, so it must not be a source for reconciling.
     state.write_set.write(names::STAMP, None);
     if before.keys > 0 {
-        // Its keys are of the generation that it has counted so far, which may have been flushed since.
+        // The child's keys belong to the generation that it had before, which may have been flushed since.
         let flushes = state.root.flushes;
         (state.root.flushes, state.root.flushes_swept) = (before.flushes, before.flushes);
         if flushes > before.flushes {

@@ -22,7 +22,8 @@ pub(crate) async fn has_scripts(tx: &Tx, shas: &[Bytes]) -> Reply {
 pub(crate) async fn keep_script(tx: &Tx, script: &Script) -> Reply {
     let is_busy = {
         let state = &mut *tx.state();
-        // A flush may be prepared. The script would follow it in the feed, and so come back with a restore.
+        // A flush of the cache may be prepared. The script would follow it in the feed, and so come back with a
+        // restore.
         state.awaits_slots() || state.root.restored.is_loading() || state.group().is_all_locked()
     };
     if is_busy {

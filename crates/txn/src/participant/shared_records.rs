@@ -1,5 +1,6 @@
 //! The records that all groups have, such as libraries and schemas. Every change of them locks all slots, so each group
-//! has seen a prefix of one sequence of changes. The record [`names::STAMP`] says how long that prefix is.
+//! has seen a prefix of one sequence of changes. The *stamp*, the record [`names::STAMP`], says how long that prefix
+//! is.
 
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range};
@@ -9,10 +10,11 @@ use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 
 const SCAN_RECORDS_MAX: u32 = 100;
-/// Each table has a shared record among its items. A page looks at so many spaces at most.
+/// Each table has a shared record among its items, so there may be many spaces. A page visits at most this many.
 const SPACES_MAX: usize = 256;
 
-/// The group's stamp, or 0 without one, and a page of its shared records.
+/// Serves [`Request::Shared`](crate::protocol::requests::Request::Shared): the group's stamp, or 0 without one, and a
+/// page of its shared records.
 pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usize) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
@@ -50,7 +52,8 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
     Reply::Shared(stamp.map_or(0, u64::from_be_bytes), Page { records, next })
 }
 
-/// All names of a space are shared, or none is. Each kind of lasting record counts as a space.
+/// The end of the space that this name lies in. All names of a space are shared, or none is. Each kind of lasting
+/// record counts as a space.
 fn end_of_space(name: &[u8]) -> Name {
     let length = if name.starts_with(b"\0\0L") { 8 } else { 3 };
     names::end_of(&name[..length.min(name.len())])

@@ -1,9 +1,9 @@
-//! The groups' part in a split. The parent gives its upper slots' records in pieces while it serves them, and notes
-//! which it has written since. The last pieces are read under a lock. Then one entry narrows the parent, and another
-//! lets the child serve.
+//! The parent's and the child's part in a split. The parent sends the records of its upper slots in *pieces* while it
+//! still serves them, and tracks which it has written since. The last pieces are read under a lock. Then one log entry
+//! narrows the parent, and another lets the child serve.
 //!
-//! The copy lives in the leader's memory, so a new leader begins another *attempt*. Attempts are revisions of the
-//! parent. The child keeps only the records of the highest, and only the highest can be handed over.
+//! The copy's progress lives in the leader's memory, so a new leader begins another *attempt*. Attempts are numbered by
+//! revisions of the parent. The child keeps only the records of the highest, and only the highest can be handed over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,12 +30,13 @@ use crate::state::group::record::{RetainedCopy, UNALIGNED};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// An attempt ends if writers are so many records ahead of it.
+/// An attempt is abandoned if this many records were written after they had been copied.
 const WRITTEN_MAX: usize = 1 << 20;
+/// The most records of a piece that are copied again, because they were written since.
 const REWRITTEN_MAX: usize = 16_000;
 
 impl State {
-    /// Notes the writes of a job that is over, if their slots are being copied.
+    /// Tracks the writes of a finished job, if their slots are being copied.
     #[inline]
     pub(crate) fn note_for_copy(&mut self, writes: &[Write]) {
         let Some(group) = self.scope.group_mut() else { return };
@@ -70,7 +71,8 @@ impl State {
         }
     }
 
-    /// In a new group: true if it may have lost pieces that it has acknowledged.
+    /// In a new group: true if it was rescued during this attempt, and so may have lost pieces that it has
+    /// acknowledged.
     pub(crate) fn was_rescued_since_clearing(&mut self) -> bool {
         let cleared_min = self.group().stored.recovery.cleared_min;
         self.context.has_split_recovery && cleared_min != self.context.revision_min
@@ -92,13 +94,14 @@ impl State {
         }
     }
 
-    /// `own` is the first slot of this group.
+    /// Stores the record of a split. `own` is the first slot of this group.
     pub(crate) fn note_fork(&mut self, own: u16, fork: Fork) {
         self.write_set
             .write(names::split(own, fork.revision), Some(encode(&fork)));
     }
 }
 
+/// Serves [`Request::Measure`](crate::protocol::requests::Request::Measure): sums up one page of records by slot.
 pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
     let (range, after) = names::data_from(from, tx.context().background_page(PAGE_RECORDS_MAX));
     let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
@@ -117,6 +120,8 @@ pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
     Reply::Sizes(sizes.into_iter().collect(), page.next.or(after))
 }
 
+/// Serves [`Request::Begin`](crate::protocol::requests::Request::Begin): starts an attempt to copy the slots from
+/// `first` on.
 pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
     let own = state.group().slots();
     // The splits that a rescue has lost go before new ones.
@@ -128,7 +133,7 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, |handover| handed(state, handover));
     }
-    // A pool has written its schemas without stamps while it was whole.
+    // While the tables' bucket was unsplit, it wrote its schemas without stamps.
     if state.context.may_split && own == SlotRange::ALL && !state.is_unaligned() {
         state.stamp();
     }
@@ -152,7 +157,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
     Reply::Begun { attempt, slots }
 }
 
-/// Some pages of the records that are yet to be read, and then some that were written since.
+/// Serves [`Request::Piece`](crate::protocol::requests::Request::Piece): some pages of records that have not been
+/// copied yet, and then some records that were written after their copy.
 pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     tx.state().write_set.is_provisional = true;
     let context = tx.context();
@@ -181,7 +187,7 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
         let copied = copied.map(|(name, record)| (name, Some(record)));
         writes.extend(copied.inspect(|write| bytes += length_of(write)));
     }
-    // The new records must not crowd these out, or the writers would get ever further ahead.
+    // Rewritten records get a budget of their own, or the writers would get ever further ahead.
     let (new, bytes_max) = (writes.len(), bytes.max(PAGE_BYTES) + PAGE_BYTES);
     for name in written {
         if bytes >= bytes_max {
@@ -212,6 +218,8 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     Reply::Piece(piece)
 }
 
+/// Serves [`Request::Hand`](crate::protocol::requests::Request::Hand): the parent gives up the copied slots, if the
+/// copy is complete and they are locked.
 pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
@@ -254,8 +262,9 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
     Ok(handed(state, handover))
 }
 
-/// A child lacks the flushes and the shared records that its parent has lost. Nobody can lock all slots until the child
-/// has its own, so the parent is not reconciled meanwhile.
+/// The reply after a handover. A child of an unaligned parent is unaligned too: it lacks the flushes and shared records
+/// that the parent has lost. Nobody can lock all slots until the child has its own, so the parent is not reconciled
+/// meanwhile.
 fn handed(state: &State, handover: SplitHandover) -> Reply {
     if state.awaits_reconciling() {
         Reply::HandedUnaligned(handover)
@@ -264,11 +273,14 @@ fn handed(state: &State, handover: SplitHandover) -> Reply {
     }
 }
 
+/// Serves [`Request::Clear`](crate::protocol::requests::Request::Clear): the child deletes one page of what earlier
+/// attempts have left.
 pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     if !tx.state().awaits_slots() {
         return Reply::Moved(0);
     }
-    // After a rescue any attempt may begin, since another group may give the slots, but none may go on.
+    // After a rescue any attempt may begin, since another group may now give the slots, but no earlier one may
+    // continue.
     let was_rescued = tx.state().was_rescued_since_clearing();
     let is_outdated = if was_rescued {
         !from.is_empty()
@@ -303,6 +315,7 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     }
 }
 
+/// Serves [`Request::Take`](crate::protocol::requests::Request::Take): the child stores a piece.
 pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     let is_current = tx.state().has_all_of(attempt) || active(Mutant::LatePieceTaken);
     if !is_current || !tx.state().awaits_slots() {
@@ -319,12 +332,13 @@ pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     Reply::Keys(tx.state().root.keys)
 }
 
+/// Serves [`Request::Activate`](crate::protocol::requests::Request::Activate): the child takes its slots.
 pub(crate) async fn activate(tx: &Tx, handover: SplitHandover, is_aligned: bool) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);
     }
     let SplitHandover { inheritance, fork } = handover;
-    // Without the feature, the parent has no better records than those that a rescue has left.
+    // Without split recovery the parent retains no copy, so the child must make do with what a rescue has left.
     if tx.context().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
         return Ok(Reply::Lost);
     }
@@ -337,7 +351,8 @@ pub(crate) async fn activate(tx: &Tx, handover: SplitHandover, is_aligned: bool)
     Ok(Reply::Done)
 }
 
-/// The new group serves from now on. No `await` may follow it.
+/// Gives the new group its slots and its parent's counters. No `await` may follow the call, because an abort would not
+/// roll back the leader's memory.
 pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<Fork>) -> Result<()> {
     let parent = inheritance.root();
     if let Some(floor) = inheritance.feed_floor {
@@ -385,7 +400,7 @@ pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
         if group.slots().is_empty() {
             group.stored.slots = mapped;
         }
-        // It may have got records of slots that were to go further.
+        // The group may have received records of slots that a later split has moved on.
         group.narrow(mapped.end);
         state.save_group();
         state.write_set.wakes_all = true;

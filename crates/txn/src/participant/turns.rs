@@ -1,10 +1,10 @@
-//! A job that blocks on keys of several groups. It gives its locks back, and waits in each group's queue like any other
-//! client. The group in which its turn comes locks the slots for it again at once. The next attempt has the same id,
-//! and so finds that lock its own.
+//! A job that blocks on keys of several groups, as `BLPOP` may. It gives its locks back, and waits in each group's
+//! queue like any other client. The group in which its turn comes locks the slots for it again at once. The next
+//! attempt has the same transaction id, and so inherits that lock.
 //!
-//! If it meets a lock, it has to wait or to give its own back. So from the end of one wait to the next it
-//! [claims](super::claims) its keys. A job that meets an earlier client's claim gives up all its locks before it waits,
-//! since that client may need them.
+//! If the job then meets a lock, it has to wait, or to give its own locks back. So from the end of one wait to the next
+//! it [claims](crate::state::group::claims) its keys. A job that meets an earlier client's claim gives up all its locks
+//! before it waits, since that client may need them.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ use crate::state::group::locks::Waiter;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// Serves [`Request::LockInTurn`].
+/// Serves [`Request::LockInTurn`](crate::protocol::requests::Request::LockInTurn).
 pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool) -> Reply {
     position.keys().for_each(|key| tx.state().claim(position.rank, key));
     let is_held = tx.state().group().locks.held.contains_key(&wanted.txn);
@@ -37,14 +37,15 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: Q
     commit::lock(tx, wanted, reads).await
 }
 
-/// Serves [`Request::Leave`].
+/// Serves [`Request::Leave`](crate::protocol::requests::Request::Leave).
 pub(crate) fn leave(state: &mut State, rank: Rank) -> Reply {
     state.write_set.is_provisional = true;
     state.end_claims(rank);
     Reply::Done
 }
 
-/// Serves [`Request::AwaitTurn`], which runs when it arrives, at each of its signals, and when its wait ends.
+/// Serves [`Request::AwaitTurn`](crate::protocol::requests::Request::AwaitTurn), which runs when it arrives, at each of
+/// its signals, and when its wait ends.
 pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> Reply {
     tx.state().write_set.is_provisional = true;
     let slots = {
@@ -81,7 +82,7 @@ pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> 
     Reply::Done
 }
 
-/// The wait is over. `claimed` is a slot that an earlier client is to have first.
+/// Locks the slots again when the wait is over. `claimed` is a slot that an earlier client is to have first.
 fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u64) {
     let (txn, node, now_ms) = (waiter.wanted.txn, state.context.asker.node, state.context.time_ms);
     if claimed.is_some() {
@@ -90,7 +91,8 @@ fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u
     match claimed.or_else(|| state.group().locks.request(&waiter.wanted, node, now_ms)) {
         Some(slot) if state.context.may_wait => {
             state.group().locks.waiters.insert(txn, waiter);
-            // A job that waits tells the queue that its key is empty. One that is blocked lets the signal go on.
+            // End as blocked, not as waiting. A waiting job tells the queue that its key is empty, which would stop the
+            // signal from waking others.
             state.write_set.obstacle = Some(Obstacle::Locked(slot));
         }
         Some(_) => state.unlock(txn),
@@ -99,7 +101,7 @@ fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u
     }
 }
 
-/// Nothing comes between the unlocking and the wait, so no element is missed. If the wait is over, the lock stays.
+/// Unlocks and begins to wait in one job, so no element is missed. If the time to wait is already over, the lock stays.
 fn begin(state: &mut State, held: LockHandle, position: QueuePosition) {
     let (now_ms, may_wait) = (state.context.time_ms, state.context.may_wait);
     let Some(lock) = state.lock_of(held).filter(|lock| may_wait && lock.prepared.is_none()) else {
@@ -120,7 +122,7 @@ fn begin(state: &mut State, held: LockHandle, position: QueuePosition) {
     park(state, waiter, position);
 }
 
-/// In the queue it needs no claim.
+/// Puts the transaction into the group's queue, where it needs neither lock nor claim.
 fn park(state: &mut State, waiter: Waiter, position: QueuePosition) {
     state.unlock(waiter.wanted.txn);
     state.end_claims(position.rank);

@@ -6,16 +6,16 @@ use crate::model::feed::calls::Checkpoint;
 use crate::model::limits::NUMBER_MAX;
 use crate::model::slots::SlotRange;
 
-/// What a group does before it tells its [`Standing`]. Repeating it does no harm.
+/// What a group is to do before it reports its [`GroupRevisions`]. Repeating it does no harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Alignment {
-    /// See [`Call::Mark`].
+    /// See [`Call::Mark`](crate::feed::Call::Mark).
     pub kept_ms: u64,
     pub revision_min: u64,
     pub checkpoint: Option<Checkpoint>,
 }
 
-/// How far a group has come, or all groups together.
+/// The revisions that one group has reached, or all groups together.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct GroupRevisions {
     pub slots: SlotRange,

@@ -7,22 +7,24 @@ use crate::model::limits::{ITEM_BYTES, JobLimits, NUMBER_MAX};
 use crate::model::page::Write;
 use crate::model::transfer::are_shipped;
 
-/// The signal by which the last transaction of [reconciling](crate::coordinator::reconciling) is known. Nobody waits for it.
+/// This signal marks the last transaction of [reconciling](crate::coordinator::reconciling). No job waits for it.
 pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
 
+/// What a transaction changes in one group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Effects {
-    /// The transaction's last one.
+    /// The transaction's last revision.
     pub revision: u64,
     /// A group that has had fewer flushes deletes its keys first.
     pub flushes: u64,
-    /// All groups have had a say in `flushes`.
+    /// The transaction has locked all groups, so `flushes` is the highest count of any.
     pub is_of_bucket: bool,
-    /// A new value for the root, in the group's time.
+    /// A new value for [`Root::expiry_held_until_ms`](crate::model::root::Root::expiry_held_until_ms), in the group's
+    /// time.
     pub expiry_held_until_ms: Option<u64>,
-    /// See [`Call::Mark`](crate::model::feed::calls::Call::Mark).
+    /// Turns the feed on or renews it, unless it is 0; see [`Call::Mark`](crate::feed::Call::Mark).
     pub feed_kept_ms: u64,
-    /// Its date in the feed.
+    /// The transaction's wall-clock time in the feed.
     pub wall_ms: u64,
     pub signals: Vec<Bytes>,
     /// Expiries are in the group's time.

@@ -1,9 +1,9 @@
-//! When the groups were split. A language's topics need that: their records stay in the group that wrote them, so a
-//! reader of a slot goes from group to group.
+//! The record of a split. A language's topics need the history of splits: their records stay in the group that wrote
+//! them, so the reader of a slot moves from group to group.
 
 use serde::{Deserialize, Serialize};
 
-/// Added to the stored `wall_ms` of a fork that [is dated](Fork::is_dated). No calendar comes this far.
+/// This bit is set in the stored `wall_ms` of a fork that [is dated](Fork::is_dated). No wall clock gets this far.
 const DATED: u64 = 1 << 48;
 
 /// One split. Both of its groups have a record of it.
@@ -14,10 +14,11 @@ pub struct Fork {
     pub parent: u16,
     /// The first slot of the child.
     pub child: u16,
-    /// The parent's last one before it. Both go on above.
+    /// The parent's last revision before the split. Both groups continue above it.
     pub revision: u64,
     pub wall_ms: u64,
-    /// Names that derive from this split carry its date. False if a node of 0.3.0 may have handed out others.
+    /// Names that derive from this split include `wall_ms`. False if a node of release 0.3.0 may have handed out names
+    /// without it.
     pub is_dated: bool,
 }
 

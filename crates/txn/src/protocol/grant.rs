@@ -9,46 +9,46 @@ use crate::model::page::Write;
 use crate::model::slots::SlotSet;
 use crate::model::statistics::Statistics;
 
-/// A lock, and its group as of then.
+/// A granted lock, with the state of its group at that time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Grant {
     pub ticket: u64,
     pub slots: SlotSet,
     pub revision: u64,
     pub revision_min: u64,
-    /// None of the job's keys here was deleted after this revision, unless [`Appendix::deletions`] says so.
+    /// None of the job's keys in this group was deleted after this revision, unless [`Appendix::deletions`] says so.
     pub deleted: u64,
     pub time_ms: u64,
     pub flushes: u64,
     pub flushes_swept: u64,
     pub expiry_held_until_ms: u64,
-    /// The latest date in its feed.
+    /// The latest wall-clock time in the group's feed.
     pub wall_ms: u64,
     pub is_full: bool,
     pub is_behind: bool,
     /// The group takes no transaction but the one that aligns it after a rescue.
     pub is_unaligned: bool,
-    /// Of the whole group. Only readers of all its slots learn which keys expire.
+    /// The counts of the whole group. Those of expiring keys are filled in only for a reader of all its slots.
     pub statistics: Statistics,
-    /// Of the keys that the job names, and the other records that it will read.
+    /// Prefetched: the heads of the keys that the job names, and the other records that it will read.
     pub heads: Vec<Write>,
     #[serde(skip)]
     pub appendix: Appendix,
 }
 
-/// The fields of a grant that release 0.3.0 lacks. They follow the reply, unless all are empty. Until all members can
-/// read them, they are.
+/// The fields of a grant that release 0.3.0 lacks. They are encoded after the reply, and left out if all are empty.
+/// They stay empty until all members can read them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Appendix {
-    /// For the [classes](Root::class) of the job's keys: the revision of the last deletion.
+    /// For the [classes](crate::model::root::Root::class) of the job's keys: the revision of the last deletion.
     pub deletions: BTreeMap<u16, u64>,
-    /// In a bucket with a size: the group's, once it is counted.
+    /// In a bucket with a size limit: the group's size, once it is counted.
     pub size: Option<GroupSize>,
-    /// The group is above its share of that size, and can evict nothing.
+    /// The group is above its share of the size limit, and can evict nothing.
     pub is_out_of_room: bool,
-    /// The group logs each write twice.
+    /// The group's feed is on, so it logs each write twice.
     pub has_feed: bool,
-    /// See [`Root::calendar_shift_ms`].
+    /// See [`Root::calendar_shift_ms`](crate::model::root::Root::calendar_shift_ms).
     pub calendar_shift_ms: Option<u64>,
 }
 
@@ -65,7 +65,7 @@ impl Grant {
         numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
     }
 
-    /// The job's keys of this class were not deleted after this revision.
+    /// The job's keys of this class were not deleted after the returned revision.
     pub(crate) fn last_deletion(&self, class: u16) -> u64 {
         let of_class = self.appendix.deletions.get(&class);
         of_class.map_or(self.deleted, |last| self.deleted.max(*last))

@@ -1,5 +1,5 @@
-//! What routines ask of groups, and what those reply. It is encoded with postcard, which names no fields: a later
-//! release may only add variants at the end, behind a feature bit.
+//! What coordinator tasks ask of groups, and what those reply. It is encoded with postcard, which names no fields: a
+//! later release may only add variants at the end, behind a feature bit.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -21,77 +21,81 @@ use crate::protocol::locks::{GroupNumber, LockHandle, LockRequest, TxnId};
 use crate::protocol::split::{Offer, Piece, SplitHandover};
 use crate::protocol::turns::{QueuePosition, Rank};
 
-/// So many scripts are sought with one request.
+/// The most scripts that one request asks for.
 pub(crate) const SHAS_MAX: usize = 1_024;
 
-/// A page ends with the record that takes it beyond so many bytes, or beyond fewer that were asked for.
+/// The most bytes that a request may ask for in a page of shared records. A page ends with the record that exceeds
+/// them.
 pub(crate) const SHARED_PAGE_BYTES_MAX: usize = 128 << 10;
 
-/// What a job will read. It comes with the locks, which saves a round trip for each.
+/// What a job will read. The records come with the lock's grant, which saves a round trip for each.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reads {
     pub keys: Vec<Bytes>,
     pub names: Vec<Name>,
 }
 
+/// A request to a group's leader. Each variant names the [`Reply`]s that it gets, unless that is just `Done`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[rustfmt::skip]
 pub(crate) enum Request {
-    /// `Granted`, `Busy` or `Moved`.
+    /// Locks slots: `Granted`, `Busy` or `Moved`.
     Lock(LockRequest, Reads),
-    /// The `Record` of a name that all groups have, for the directory.
+    /// Reads a record that all groups have, without a lock, for the node's directory: `Record`.
     Peek(Name),
-    /// `Record` or `Lost`.
+    /// Reads a record under a lock: `Record` or `Lost`.
     Get(LockHandle, Name),
-    /// `Page` or `Lost`.
+    /// Reads a page under a lock: `Page` or `Lost`.
     Scan(LockHandle, Range),
-    /// The coordinator lives.
+    /// Keeps a lock from expiring.
     Renew(TxnId),
-    /// Unlocks a reader. `Done` if it has had its lock all along.
+    /// Unlocks a reader: `Done` if it has held its lock all along, else `Lost`.
     Confirm(LockHandle),
     /// Unlocks, and waits for one of these signals.
     Await(LockHandle, Vec<Bytes>),
-    /// `Done` once the group can apply the effects whatever happens. `home` decides whether it does.
+    /// `Done` once the group can apply the effects whatever happens, else `Lost`. `primary` decides whether it does.
     Prepare { held: LockHandle, primary: GroupNumber, effects: Effects },
-    /// Commits the transaction, of which the `others` are prepared; or `Lost`, and then it never commits.
+    /// For the primary participant: commits the transaction, which the `others` have prepared. After `Lost` it never
+    /// commits.
     Decide { held: LockHandle, others: Vec<GroupNumber>, effects: Effects },
     /// Applies what is prepared, or drops it, and unlocks.
     End { txn: TxnId, is_committed: bool },
-    /// Asks the home: `Done` if it is committed, `Busy` if it may still be, else `Lost`.
+    /// Asks the primary participant: `Done` if the transaction is committed, `Busy` if it may still be, else `Lost`.
     Outcome(TxnId),
-    /// All groups have applied it.
+    /// For the primary participant: deletes the decision, which all groups have applied.
     Forget(TxnId),
 
-    /// `Sizes` of a page of the group's records.
+    /// Measures a page of the group's records from this name on: `Sizes`.
     Measure(Name),
-    /// Begins to copy the slots from this one on: `Begun` or `Handed`; `Lost` if it does not have them; or `Busy`.
+    /// Begins to copy the slots from this one on: `Begun`; `Handed` if they were handed over already; `Lost` if the
+    /// group does not have them; or `Busy`.
     Begin(u16),
-    /// The `Piece` of this number, or `Lost`.
+    /// Fetches the piece with this number: `Piece` or `Lost`.
     Piece { attempt: u64, number: u64 },
-    /// Gives the copied slots up, after so many pieces with so many keys: `Handed` or `Lost`.
+    /// Gives up the copied slots, of which the child has got `pieces` pieces with `keys` keys: `Handed` or `Lost`.
     Hand { held: LockHandle, attempt: u64, pieces: u64, keys: u64 },
     /// For the new group: deletes a page of what earlier attempts have left. `More` or `Done`.
     Clear { attempt: u64, from: Name },
-    /// For the new group: `Keys` or `Lost`.
+    /// For the new group: stores a piece. `Keys` or `Lost`.
     Take { attempt: u64, piece: Piece },
     /// For the new group: it serves from now on, or `Lost` if a rescue may have lost some of its records.
     Activate(SplitHandover),
     /// `Done` if the group has slots, else `Busy`.
     Serves,
-    /// After a rescue: it takes the slots of the cluster's map, with the records that it has.
+    /// After a rescue: the group takes the slots that the cluster's map gives it, with the records that it has.
     TakeMappedSlots,
 
-    /// `Tail`: the feed after this revision, once the group's own is `revision_min` at least.
+    /// Raises the group's revision to at least `revision_min`, and reads its feed after the revision `after`: `Tail`.
     Tail { after: u64, revision_min: u64 },
     /// A `Page` of the records in the group's slots from `first` on, or `Moved`.
     Records { first: u16, from: Name },
-    /// See [`Call::Load`](crate::model::feed::calls::Call::Load).
+    /// See [`Call::Load`](crate::feed::Call::Load).
     Load { stage: u64, writes: Vec<Write> },
-    /// Goes through a page of the restored records. `More` or `Done`.
+    /// Rebuilds the counts and the expiry index for a page of the restored records: `More` or `Done`.
     Finish { stage: u64, flushes: u64, revision: u64 },
 
-    // Only with `Moment::has_split_recovery`.
-    /// `Standing`, or `Busy`.
+    // The rest are sent only with `JobContext::has_split_recovery`.
+    /// Raises the group's revision or stores a checkpoint: `Revisions` or `Busy`.
     Align(Alignment),
     /// For the group of slot 0: the `Checkpoint` of this revision.
     Rewind(u64),
@@ -100,20 +104,20 @@ pub(crate) enum Request {
 
     /// `Done` if the group serves these slots, and all its replicas have them; else `Busy`.
     Replicated(SlotRange),
-    /// For a parent: deletes the copy that it keeps of the slots from this one on.
+    /// For a parent: deletes the copy that it retains of the slots from this one on.
     Release(u16),
     /// After a rescue: the `Offer` for a group that should have these slots, or `Busy`.
     Offer(SlotRange),
-    /// `Reread`: a page of what was offered.
+    /// Reads a page of the offered records: `Reread`.
     Reread { slots: SlotRange, from: Name },
-    /// For the group that has got the offer: it has the slots from now on, or `Lost` if it lacks the records.
+    /// For the group that has got the offer: it has the slots from now on. `Lost` if it lacks the records.
     Resume { offer: Box<Offer>, is_copied: bool },
 
-    /// `HasScripts`, or `Busy`.
+    /// Asks which of the scripts with these SHA-1s the group has: `HasScripts` or `Busy`.
     HasScripts(Vec<Bytes>),
     /// The `Script` with this SHA-1.
     GetScript(Bytes),
-    /// `Done`; `Lost` if it has been flushed on its way; or `Busy`.
+    /// Stores a script: `Done`; `Lost` if the cache was flushed while the script was on its way; or `Busy`.
     KeepScript(Script),
 
     /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
@@ -121,13 +125,13 @@ pub(crate) enum Request {
 
     /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
     IsAligned,
-    /// `Shared`: about so many bytes of the records that all groups have, from this name on. Or `Lost`.
+    /// Reads about `bytes` bytes of the records that all groups have, from this name on: `Shared` or `Lost`.
     Shared { held: LockHandle, from: Name, bytes: usize },
     /// Like `Activate`, but the group serves only once it has been reconciled.
     ActivateUnaligned(SplitHandover),
 
-    /// Like `Lock`, for a job that blocks. It claims the keys of its place. While an earlier client claims a key with
-    /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, only at the end of its wait.
+    /// Like `Lock`, for a job that blocks. It claims the keys in `position`. While an earlier client claims a key with
+    /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, it first waits for that client.
     LockInTurn { wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool },
     /// The client blocks no longer, so its claims end.
     Leave(Rank),
@@ -140,31 +144,33 @@ pub(crate) enum Reply {
     Busy,
     /// The group no longer has that lock, or has begun another attempt.
     Lost,
-    /// It has no slot from this one on.
+    /// The group has no slot from this one on.
     Moved(u16),
     Refused(Refusal),
     Granted(Box<Grant>),
     Record(Option<Bytes>),
-    /// With the end of the group's slots.
+    /// A page, and the end of the group's slots.
     Page(Page, u16),
-    /// Bytes by slot, and where to go on.
+    /// Bytes by slot, and where the next page begins.
     Sizes(Vec<(u16, u64)>, Option<Name>),
     Begun { attempt: u64, slots: SlotRange },
     Piece(Piece),
     Handed(SplitHandover),
+    /// The request must be repeated from this name.
     More(Name),
+    /// How many keys the new group has so far.
     Keys(u64),
     /// The records are all that the group will ever have up to `closed`.
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
     Revisions(GroupRevisions),
     Checkpoint(Checkpoint),
     Offer(Box<Offer>),
-    /// With where to go on.
+    /// A piece, and where the next one begins.
     Reread(Piece, Option<Name>),
-    /// One for each SHA-1, and the end of the group's slots.
+    /// One flag for each SHA-1, and the end of the group's slots.
     HasScripts(Vec<bool>, u16),
     Script(Option<Script>),
-    /// With the group's [stamp](names::STAMP).
+    /// The group's [stamp](names::STAMP), and a page of its shared records.
     Shared(u64, Page),
     /// In place of `Handed`, from a group that has yet to be reconciled.
     HandedUnaligned(SplitHandover),
@@ -197,7 +203,7 @@ impl Reads {
         self.names.iter().all(|name| names::is_name(name))
     }
 
-    /// The share of a group. The home gives the records that all groups have.
+    /// The reads for the group that has `slots`. The primary participant serves the records that all groups have.
     pub(crate) fn within(&self, slots: &SlotSet, is_primary: bool) -> Self {
         let has_key = |key: &&Bytes| slots.around(slot_of(key)).is_some();
         let has_name = |name: &&Name| match names::owner_of(name) {
@@ -227,7 +233,8 @@ impl Request {
         (request.is_valid() && request.runs_once() == job.may_write()).then_some(request)
     }
 
-    /// True if its answer is stored, and it waits while the log is backed up. All others can be repeated.
+    /// True if the request must not run twice, so its answer is stored. Such a request also waits while the log is
+    /// backed up. All others can be repeated.
     fn runs_once(&self) -> bool {
         use Request::{Begin, Clear, Decide, Hand, KeepScript, Load, Prepare, Take};
         let is_of_split = matches!(self, Begin(_) | Hand { .. } | Clear { .. } | Take { .. });

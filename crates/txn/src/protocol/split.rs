@@ -9,18 +9,19 @@ use crate::model::root::Root;
 use crate::model::slots::SlotRange;
 use crate::protocol::fork::Fork;
 
+/// One batch of the records that a split copies.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Piece {
-    /// Of the parent's root.
+    /// The parent's count of flushes.
     pub flushes: u64,
-    /// The first so many writes are of names that no earlier piece had.
+    /// The first `new` writes have names that no earlier piece had.
     pub new: u32,
     pub writes: Vec<Write>,
     /// How many records have been written since they were copied; `None` while some have not been copied at all.
     pub backlog: Option<u64>,
 }
 
-/// What a new group takes over beside the records.
+/// What a new group takes over from its parent beside the records: slots, time, feed floor and root.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inheritance {
     pub slots: SlotRange,
@@ -30,20 +31,20 @@ pub(crate) struct Inheritance {
     pub root: Bytes,
 }
 
-/// The parent as of the entry that narrowed it.
+/// The parent's state as of the log entry that narrowed it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SplitHandover {
     pub inheritance: Inheritance,
     pub fork: Fork,
 }
 
-/// What a group can give one that a rescue has left without its slots.
+/// What a group can give to another that a rescue has left without its slots.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Offer {
     pub inheritance: Inheritance,
     /// The split that gave these slots away, if the group knows it.
     pub fork: Option<Fork>,
-    /// False if it keeps none of these slots.
+    /// False if the offering group retains none of these slots.
     pub has_copy: bool,
 }
 

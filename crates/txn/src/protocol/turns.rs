@@ -3,23 +3,23 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A job that waits for elements in several groups looks again after so long, in milliseconds.
+/// A job that waits for elements in several groups checks again after this many milliseconds.
 pub(crate) const AWAIT_MS_MAX: u64 = 1_000;
 
-/// Names a blocked client. Two clients may seem to have arrived in opposite orders in two groups, or in two of their
-/// calls. Their ranks have one order.
+/// Identifies a blocked client, and orders all of them. Arrival times alone can't: two clients may arrive in opposite
+/// orders in two groups, or in two of their calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Rank {
-    /// When it began, by the calendar of its coordinator, or else of its group's leader.
+    /// When the client began to wait, by the wall clock of its coordinator, or else of its group's leader.
     pub since_wall_ms: u64,
     pub id: u64,
 }
 
-/// A client's place among the waiters.
+/// A blocked client's position among the waiters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct QueuePosition {
     pub rank: Rank,
-    /// Of the keys that it has waited for.
+    /// The signals of the keys that the client has waited for.
     pub signals: Vec<Bytes>,
 }
 

@@ -1,5 +1,6 @@
-//! Which records a job may touch. A job within one group takes no lock: it ends before an operation whose slot is
-//! locked or foreign. A transaction ends the same way at a slot that it has not locked.
+//! Checks which records a job may touch in a split bucket. A job within one group takes no lock: it ends before an
+//! operation whose slot is locked or belongs to another group. A transaction ends the same way at a slot that it has
+//! not locked.
 
 use bytes::Bytes;
 
@@ -25,18 +26,19 @@ impl State {
         self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
     }
 
-    /// A new group runs no client's job before it has its slots, nor a rescued one before it has heard the others.
+    /// Fails unless the group serves clients. A new group does not before it has its slots, nor a rescued one before it
+    /// is reconciled.
     pub(crate) fn check_serving(&mut self) -> Result<()> {
         let obstacle = (self.awaits_slots() || self.awaits_reconciling()).then_some(Obstacle::Locked(SLOTS));
         let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
         self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
     }
 
-    /// False if the job must end.
+    /// Checks that the job may read this record. False if the job must end.
     pub(crate) fn check_read(&mut self, name: &[u8]) -> bool {
         self.note_obstacle(match (names::owner_of(name), &self.scope) {
             (Owner::Slot(slot), scope) => scope.obstacle_at(slot, LockMode::Shared),
-            // A transaction that changes it in all groups has locked all slots. A cached script may arrive at any time.
+            // A transaction that changes a shared record has locked all slots. A cached script may arrive at any time.
             (Owner::Everywhere, Scope::Group(group)) => {
                 group.is_all_locked().then_some(Obstacle::Locked(group.slots().first))
             }
@@ -52,7 +54,7 @@ impl State {
             }
             Owner::Everywhere => {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
-                // What the sweep writes there is the group's own progress.
+                // What the sweep writes in the shared spaces is the group's own progress, which needs no stamp.
                 if is_allowed && !self.write_set.is_unchecked && is_shared(name) {
                     self.stamp();
                 }
@@ -61,7 +63,8 @@ impl State {
         }
     }
 
-    /// Ends a range that spans several slots where the job's slots end. Answers that name, if the range went further.
+    /// Cuts a range that spans several slots at the first slot that the job can't read. Returns the new end, if it has
+    /// cut the range.
     pub(crate) fn cut_to_reach(&mut self, range: &mut Range) -> Option<Name> {
         if !self.root.is_split || self.write_set.is_unchecked {
             return None;
@@ -74,7 +77,7 @@ impl State {
         let is_by_place = is_of_heads || !(is_of_keys || range.start.starts_with(b"\0\0L"));
         let goes_beyond = |slot: u16| slot < SLOTS && names::at_slot(&range.start, slot) < range.end;
         let is_wide = is_by_place && goes_beyond(first + 1);
-        // A long walk would always meet some lock, unless it queues for them all.
+        // A long scan of keys would always meet some lock, so after its first page it queues for all slots.
         let is_walk = is_of_heads && std::mem::replace(&mut self.write_set.has_scanned_heads, true);
         let obstacle = self
             .scope
@@ -92,7 +95,7 @@ impl State {
         Some(range.end.clone())
     }
 
-    /// The job changes a shared record.
+    /// Updates the stamp, because the job changes a shared record.
     pub(crate) fn stamp(&mut self) {
         if self.context.has_split_recovery {
             let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());

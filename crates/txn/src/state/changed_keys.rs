@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// A place in one leader's list.
+/// A position in one leader's list of changed keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChangeCursor {
-    /// Drawn when the list began, and never 0.
+    /// Identifies the list. It is drawn at random when the list begins, and is never 0.
     pub list: u64,
     pub number: u64,
 }

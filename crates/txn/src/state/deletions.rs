@@ -7,14 +7,16 @@ use crate::model::slots::SLOTS;
 pub(crate) struct Deletions {
     /// Any key may have been deleted up to this revision: by an earlier leader, or by a flush.
     pub any: u64,
-    /// 128 KiB for a group in which keys are deleted.
+    /// The last deletion in each [class](crate::model::root::Root::class) of keys. It takes 128 KiB from the first
+    /// deletion on.
     classes: Vec<u64>,
 }
 
 impl Deletions {
     pub(crate) fn note(&mut self, class: u16, revision: u64) {
         self.classes.resize(SLOTS.into(), 0);
-        // A transaction over several groups is applied at its own revision, which other slots may have passed.
+        // A transaction over several groups is applied at its own revision, which may be below that of an earlier
+        // deletion.
         let last = &mut self.classes[usize::from(class)];
         *last = revision.max(*last);
     }

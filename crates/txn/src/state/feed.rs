@@ -1,4 +1,5 @@
-//! Puts a job's writes into the bucket's topic: an entry whenever the job settles, since that is never taken back.
+//! Puts a job's writes into the bucket's topic. An entry is made each time the job settles, because settled writes are
+//! never rolled back.
 
 use bytes::Bytes;
 
@@ -12,15 +13,16 @@ use crate::state::job::feed_buffer::FeedBuffer;
 use crate::state::job::write_set::Savepoint;
 use crate::state::leader::State;
 
-/// A record ends after so many bytes, so that a reader's page is never much longer than a value.
+/// A feed record is cut at this size, so that a reader's page is never much longer than a value.
 const RECORD_BYTES: usize = 256 << 10;
 
 impl State {
     /// Makes an entry of what was written since the savepoint.
     pub(crate) fn feed_since(&mut self, savepoint: &Savepoint) {
-        // The groups' caches of scripts differ, and a backup has the first one's.
+        // The groups' script caches differ, and a backup takes that of the first group.
         let has_scripts = self.scope.group().is_none_or(|group| group.slots().first == 0);
-        // A group works its index of expiries out by itself, so a coordinator can't count it towards its limit.
+        // Each group derives its own expiry index, so a coordinator can't count that towards the write limit. Leave it
+        // out.
         let is_split = self.root.is_split;
         let is_in_feed = |name: &[u8]| {
             names::is_data(name)
@@ -38,7 +40,7 @@ impl State {
         if (writes.peek().is_none() && flags == 0) || (active(Mutant::FeedLacksExpiry) && !self.write_set.may_write) {
             return;
         }
-        // The records of several groups are merged by their names, so each has one revision.
+        // Readers merge the feeds of several groups by position, so a record of a split bucket has only one revision.
         if feed_buffer.open.len() >= RECORD_BYTES || (root.is_split && !feed_buffer.open.is_empty()) {
             feed_buffer.end_record();
         }
@@ -76,7 +78,7 @@ impl State {
         }
     }
 
-    /// Adds the records of a job that is over to its writes. True if there are some.
+    /// Adds the feed records of a finished job to its writes. True if there are any.
     pub(crate) fn write_feed(&self, mut feed_buffer: FeedBuffer, writes: &mut Vec<Write>) -> bool {
         if feed_buffer.open.is_empty() || !self.root.feed.is_on() {
             return false;

@@ -12,7 +12,8 @@ use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
-    /// Does nothing if the calendar has been started, the leader's clock is far off, or some member could not read it.
+    /// Starts the steady calendar, unless it has been started, the leader's clock is far off, or some member could not
+    /// read it.
     pub(crate) fn start_steady_calendar(&mut self) {
         let (context, serves) = (self.context, self.scope.group().is_some() && !self.awaits_slots());
         if serves && context.has_split_recovery && !context.is_wall_unsound {
@@ -20,7 +21,7 @@ impl State {
         }
     }
 
-    /// For requests, which run only in groups.
+    /// The group's state. Panics unless the job runs at a group's leader, as the requests of coordinators do.
     pub(crate) fn group(&mut self) -> &mut Group {
         self.scope.group_mut().expect("the job runs in a group")
     }
@@ -35,19 +36,20 @@ impl State {
         self.context.split.is_some() && matches!(self.scope, Scope::Whole)
     }
 
-    /// Takes over what the cluster knows, before each job.
+    /// Updates the group from the cluster's map, before each job.
     #[inline]
     pub(crate) fn follow_map(&mut self) {
         self.root.is_split = !matches!(self.scope, Scope::Whole);
         let Some(split) = self.context.split else { return };
         self.root.salt = split.salt;
-        // A rescued group may have the only records of slots that have left. It keeps them until their groups serve.
+        // A rescued group may have the only records of slots that have moved away. It keeps them until their new groups
+        // serve.
         let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
         let is_rescued_leader = self.context.revision_min > 0 && !self.context.keeps_expired;
         let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
             return;
         };
-        // It has lost a split, and may have been reconciled before the map showed the child.
+        // The rescue has lost a split, and the group may have been reconciled before the map showed the child.
         let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
         if is_late_child && !keeps_slots && self.context.has_split_recovery {
             group.stored.aligned_min = UNALIGNED;
@@ -60,7 +62,7 @@ impl State {
         }
     }
 
-    /// The slots that the cluster's map gives it; none while it is being split off.
+    /// The slots that the cluster's map gives the group; none while the group is being split off.
     pub(crate) fn mapped_slots(&self) -> SlotRange {
         self.context.split.map(|split| split.slots).unwrap_or_default()
     }
@@ -71,20 +73,22 @@ impl State {
         !mapped.is_empty() && own.is_some_and(|own| own.is_empty() || own.end > mapped.end)
     }
 
+    /// True for a new group that has no slots yet.
     #[inline]
     pub(crate) fn awaits_slots(&self) -> bool {
         self.scope.group().is_some_and(|group| group.slots().is_empty())
     }
 
-    /// True if a rescue may have lost a flush, or a change of the shared records. The group must learn of that before
-    /// it takes writes, which a flush would delete.
+    /// True if a rescue may have lost a flush, or a change of the shared records. The group must catch up with the
+    /// others before it takes writes, which a late flush would delete.
     #[inline]
     pub(crate) fn is_unaligned(&self) -> bool {
         let aligned_min = self.scope.group().map(|group| group.stored.aligned_min);
         aligned_min.is_some_and(|aligned_min| aligned_min < self.context.revision_min || aligned_min == UNALIGNED)
     }
 
-    /// While a member runs release 0.3.0, a client's transaction over all slots aligns the group instead.
+    /// True if the group is unaligned, and reconciling will align it. While a member runs release 0.3.0, a client's
+    /// transaction over all slots does that instead.
     #[inline]
     pub(crate) fn awaits_reconciling(&self) -> bool {
         self.is_unaligned() && self.context.has_split_recovery
@@ -94,12 +98,12 @@ impl State {
         !self.awaits_slots() && !self.is_unaligned()
     }
 
-    /// The signal for a job that has met a lock.
+    /// Returns the signal that will wake a job which has met a lock on this slot.
     pub(crate) fn await_slot(&mut self, slot: u16) -> Bytes {
         self.group().locks.signal_of(slot)
     }
 
-    /// The keys of the root, without those that have left.
+    /// The root's key count, without the keys whose slots have moved to other groups.
     pub(crate) fn own_keys(&self) -> u64 {
         let orphaned = self.scope.group().map(|group| group.stored.orphaned_keys);
         let orphaned = orphaned.filter(|keys| keys.flushes == self.root.flushes);
@@ -119,8 +123,8 @@ impl State {
         all.filter(|retained| retained.flushes == self.root.flushes)
     }
 
-    /// How much of the root's size belongs to slots that have left. `None` while a leader deletes leftovers that it has
-    /// not released itself.
+    /// How much of the root's size belongs to slots that have moved away. `None` while the leader deletes an orphaned
+    /// range whose size it does not know, because it has not released that range itself.
     pub(crate) fn foreign_bytes(&self) -> Option<u64> {
         let orphaned_bytes = match self.scope.group().filter(|group| group.stored.has_orphaned_range) {
             Some(group) => {

@@ -1,5 +1,5 @@
-//! What a transaction knows once it has its locks. Each group has a time of its own: the job runs in the latest of
-//! them, and expiries are translated on their way in and out.
+//! The locks of a transaction, at its coordinator, and what the groups have reported with them. Each group has a time
+//! of its own: the job runs in the latest of them, and expiries are translated when they are read and written.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +23,11 @@ pub(crate) struct HeldLocks {
     pub txn: TxnId,
     pub mode: LockMode,
     pub is_bucket: bool,
-    /// In the order of their slots. The first is the home.
+    /// In the order of their slots. The first group is the *primary participant*, which decides the outcome.
     pub grants: Vec<GroupGrant>,
     /// How long the locking took.
     pub slack_ms: u64,
-    /// Its date in the feed: no earlier than that of any change in its groups.
+    /// The transaction's wall-clock time in the feed: no earlier than that of any change in its groups.
     pub wall_ms: u64,
 }
 
@@ -78,7 +78,7 @@ impl HeldLocks {
         self.grants.get(index)?.grant.slots.around(slot).map(|_| index)
     }
 
-    /// Which of the grants is asked for a record.
+    /// The index of the grant whose group is asked for this record.
     pub(crate) fn source_of(&self, name: &[u8]) -> usize {
         match names::owner_of(name) {
             Owner::Slot(slot) => self.index_of(slot).expect("the job has been checked"),
@@ -138,12 +138,12 @@ impl HeldLocks {
         if active(Mutant::TimeUntranslated) { 0 } else { lag_ms }
     }
 
-    /// A record of a group, as the job is to see it.
+    /// Converts the expiry in a group's record to the job's time.
     pub(crate) fn translated(&self, index: usize, name: &[u8], record: Bytes) -> Bytes {
         retimed(name, record, |expiry| expiry.at_ms.saturating_add(self.lag_ms(index)))
     }
 
-    /// Takes the heads out of the grants.
+    /// Takes the prefetched records out of the grants.
     pub(crate) fn take_heads(&mut self) -> BTreeMap<Name, Option<Bytes>> {
         let mut heads = BTreeMap::new();
         for index in 0..self.grants.len() {
@@ -155,8 +155,8 @@ impl HeldLocks {
         heads
     }
 
-    /// True if some groups have had a flush that others lack. A rescue has lost it, or the locks are passing ones and
-    /// it is under way.
+    /// True if some groups have had a flush that others lack. Either a rescue has lost the flush, or it is under way,
+    /// which only passing locks can see.
     pub(crate) fn differ_in_flushes(&self) -> bool {
         self.each(|grant| grant.flushes).min() != self.each(|grant| grant.flushes).max()
     }
@@ -181,7 +181,7 @@ impl HeldLocks {
         }
     }
 
-    /// Slots that it lacks are taken to have as many keys as the others.
+    /// Extrapolates the bucket's statistics: slots that are not locked are assumed to have as many keys as the others.
     pub(crate) fn statistics(&self, keys: u64) -> Statistics {
         let (mut expiring, mut sum_ms) = (0_u128, 0_u128);
         for of_group in self.each(|grant| grant.statistics) {
@@ -197,7 +197,7 @@ impl HeldLocks {
         }
     }
 
-    /// Shares out what a job has done that has left this root, one for each grant.
+    /// Divides a job's result among the groups: one item for each grant. `root` is the root after the job.
     pub(crate) fn effects(&self, root: &Root, writes: Vec<Write>, signals: Vec<Bytes>) -> Vec<Effects> {
         let before = self.root(root.salt);
         let is_hold_changed = root.expiry_held_until_ms != before.expiry_held_until_ms;
@@ -233,7 +233,7 @@ impl HeldLocks {
         all
     }
 
-    /// Each signal of a key, with the grant that has the key.
+    /// Pairs each signal with the index of the grant that covers its key.
     pub(crate) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = (usize, Bytes)> {
         (signals.into_iter()).filter_map(|signal| Some((self.index_of(slot_of(signal.get(1..)?))?, signal)))
     }

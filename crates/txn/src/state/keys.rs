@@ -26,8 +26,8 @@ impl State {
         }
     }
 
-    /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the jobs that wait
-    /// there would fail.
+    /// Takes the job's signals, each once and in order. A key that no longer has the signalled type wakes nobody: the
+    /// jobs that wait there would fail.
     pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
         let (mut signals, mut seen) = (std::mem::take(&mut self.write_set.signals), BTreeSet::new());
         signals.retain(|signal| {
@@ -42,7 +42,8 @@ impl State {
         signals
     }
 
-    /// `None` deletes the head. The operation has mostly just read it, and then its name needs no allocation.
+    /// Writes a head, or deletes it for `None`. The operation has usually just read it, and then its name needs no
+    /// allocation.
     pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
         let (name, last_read) = (self.root.head_name(key), &self.write_set.heads[0].0);
         let name = if name[..] == last_read[..] {
@@ -97,7 +98,7 @@ impl State {
         }
     }
 
-    /// Begins a later generation, without keys.
+    /// Flushes: begins a later generation, which has no keys.
     pub(crate) fn flush_to(&mut self, flushes: u64, revision: u64) {
         self.end_passing_locks();
         self.deletions.any = self.deletions.any.max(revision);
@@ -106,7 +107,8 @@ impl State {
         self.root.bytes = self.counts_bytes().then_some(0);
     }
 
-    /// Leaves the records under an id to the expiry sweep, or those of the whole generation.
+    /// Writes a note, so that the expiry sweep deletes the records under an id, or for `None` those of the whole
+    /// generation.
     pub(crate) fn discard(&mut self, id: Option<u64>) {
         let note = Note::new(self.root.generation(), id);
         if !self.root.is_split {

@@ -1,4 +1,4 @@
-//! A database's in-memory state: what lasts for a leader's term, and a draft for each job.
+//! A database's in-memory state: what lasts for a leader's term, and the write set of the running job.
 
 use std::any::Any;
 use std::rc::Rc;
@@ -29,7 +29,7 @@ pub(crate) struct State {
     pub estimated_bytes: u64,
     pub uses: KeyUses,
     pub changed: Option<ChangedKeys>,
-    /// The topic that the sweep trims next, and when it has begun to rest, or 0.
+    /// Where the sweep stands in trimming the feed.
     pub trimming: FeedTrimCursor,
     pub memos: Vec<Rc<dyn Any>>,
     pub scope: Scope,
@@ -50,7 +50,7 @@ impl State {
         self.context.revision_min + self.root.restored.revision_min
     }
 
-    /// Forgets all that it knew of the records: they are those of this root now.
+    /// Switches to the root of a finished restore, and forgets all that the leader knew about the records.
     pub(crate) fn begin_anew(&mut self, root: Root) {
         let mut context = self.context;
         context.time_ms = context.time_ms.wrapping_add(root.restored.time_shift_ms);

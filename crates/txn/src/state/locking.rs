@@ -14,16 +14,17 @@ use crate::state::group::claims::Claim;
 use crate::state::group::locks::Lock;
 use crate::state::leader::State;
 
-/// A claim lapses after so many milliseconds, so that a group which is down holds up no client of another for long.
-/// That is longer than the locks of a silent node last.
+/// A claim expires after this many milliseconds, so that a group which is down does not hold up other groups' clients
+/// for long. That is longer than the locks of a silent node last.
 pub(crate) const CLAIM_MS: u64 = 3_000;
-/// A group takes no more claims than this. A client without one only risks its turn.
+/// A group takes no more claims than this. A client without a claim only risks being overtaken.
 const CLAIMS_MAX: usize = 4_096;
-/// The same for one key. Each waiter that runs goes through the claims, and the first ones hold up all later clients.
+/// The limit for one key. Each waiter that runs scans the key's claims, and the first ones already hold up all later
+/// clients.
 const KEY_CLAIMS_MAX: usize = 256;
 
 impl State {
-    /// The running job's client claims a key. A claim that it has already is not extended.
+    /// Claims a key for the running job's client. A claim that the client already has is not extended.
     pub(crate) fn claim(&mut self, rank: Rank, key: &[u8]) {
         let (asker, until_ms) = (self.context.asker, self.context.time_ms + CLAIM_MS);
         let claims = &mut self.group().locks.claims;
@@ -57,7 +58,7 @@ impl State {
         (ahead.iter().any(|(_, key)| key[..] == name[8..])).then_some(Obstacle::Locked(slot))
     }
 
-    /// The lock, if the group has had it without a break. Its coordinator has just been heard.
+    /// The lock, if the group has held it without a break since it granted this ticket. The call also renews the lock.
     pub(crate) fn lock_of(&mut self, held: LockHandle) -> Option<&mut Lock> {
         let now_ms = self.context.time_ms;
         let lock = self.group().locks.held.get_mut(&held.txn)?;
@@ -70,7 +71,8 @@ impl State {
         group.locks.release(txn, &mut self.write_set.plain_signals);
     }
 
-    /// Their jobs begin again, since the records that they read are about to be deleted or moved.
+    /// Ends all passing locks, because the records that their jobs read are about to be deleted or moved. Those jobs
+    /// begin again.
     pub(crate) fn end_passing_locks(&mut self) {
         let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
         let passing = held.filter(|(_, lock)| lock.mode == LockMode::Passing);

@@ -32,8 +32,8 @@ impl State {
         self.write_set.writes.keep(savepoint.mark);
     }
 
-    /// Takes a refused operation back. Its error may show that a key has expired, so such keys stay deleted: the next
-    /// leader's time may be a little earlier.
+    /// Rolls a refused operation back. Its error may have shown that a key has expired, so such keys stay deleted: the
+    /// next leader's time may be a little earlier.
     fn refuse(&mut self, savepoint: Savepoint) {
         let expired = self.write_set.expired.split_off(savepoint.expired);
         self.undo(savepoint);
@@ -42,7 +42,7 @@ impl State {
         }
     }
 
-    /// An abort will keep all that the job has done up to here.
+    /// Makes all that the job has done so far safe from an abort.
     pub(crate) fn settle(&mut self) {
         if self.write_set.obstacle.is_some() {
             return;
@@ -51,7 +51,7 @@ impl State {
         self.write_set.fallback = Some(self.savepoint());
     }
 
-    /// The same for a job that is over.
+    /// Like [`Self::settle`], but sets no new savepoint, as at the end of a job.
     #[inline]
     pub(crate) fn keep_all(&mut self) {
         if let Some(fallback) = self.write_set.fallback.take() {
@@ -62,7 +62,7 @@ impl State {
         }
     }
 
-    /// Takes back all that is not settled.
+    /// Rolls back all that is not settled.
     pub(crate) fn abort(&mut self) {
         let fallback = self.write_set.fallback.take().unwrap_or_else(|| self.savepoint());
         self.write_set.replies.truncate(fallback.replies_bytes);
@@ -71,7 +71,7 @@ impl State {
     }
 
     fn undo(&mut self, savepoint: Savepoint) {
-        // Revisions are not taken back, because `deletions` may name them.
+        // Revisions are not rolled back, because `deletions` may name them.
         self.root = Root {
             revision: self.root.revision,
             ..savepoint.root

@@ -10,9 +10,10 @@ use crate::state::held_locks::HeldLocks;
 /// Where a database runs its jobs.
 #[derive(Default)]
 pub(crate) enum Scope {
-    /// In a whole bucket.
+    /// In an unsplit bucket.
     #[default]
     Whole,
+    /// At the leader of one group of a split bucket.
     Group(Box<Group>),
     /// At a coordinator, for one attempt of one job.
     Transaction(Box<HeldLocks>),
@@ -60,7 +61,7 @@ impl Scope {
         }
     }
 
-    /// The first slot from `first` on that a walk can't go on in. `None` if a transaction lacks `first`.
+    /// The first slot from `first` on that a scan can't read. `None` if a transaction has not locked `first`.
     pub(crate) fn readable_end(&self, first: u16) -> Option<u16> {
         Some(match self {
             Self::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),

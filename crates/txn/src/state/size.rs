@@ -15,7 +15,7 @@ impl State {
         self.context.size.bytes_max > 0
     }
 
-    /// The bucket's limit. A group has the share of its slots.
+    /// The size limit that applies here: a group gets the share of its slots.
     pub(crate) fn bytes_max(&self) -> u64 {
         let slots = self.scope.group().map_or(SLOTS, |group| group.slots().len());
         (u128::from(self.context.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
@@ -26,7 +26,7 @@ impl State {
         self.has_size() || matches!(self.scope, Scope::Group(_))
     }
 
-    /// A record had this length before the job.
+    /// Remembers the length that a record had before the job.
     #[inline]
     pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
         if self.counts_bytes() {
@@ -34,7 +34,7 @@ impl State {
         }
     }
 
-    /// The start and the end of the names that may count.
+    /// The start and the end of the names that may count towards the size.
     pub(crate) fn counted(&self) -> (Name, Name) {
         if self.root.is_split {
             (
@@ -46,7 +46,7 @@ impl State {
         }
     }
 
-    /// What the job's writes add to the size, as far as their names are among these.
+    /// How many bytes the job's writes add to the size, counting only the names for which `is_among` holds.
     pub(crate) fn growth(&self, is_among: impl Fn(&Name) -> bool) -> i64 {
         if self.write_set.writes.bytes() == 0 {
             return 0;
@@ -64,7 +64,7 @@ impl State {
             .sum()
     }
 
-    /// The job is over, and its writes count.
+    /// Adds the writes of a finished job to the size.
     pub(crate) fn update_size(&mut self) {
         self.update_size_of_copy();
         let count = self.count.take();
@@ -84,7 +84,7 @@ impl State {
         }
     }
 
-    /// Counts the writes of a job that is over, as far as the copy has passed their names.
+    /// Adds the writes of a finished job to the copy's size, where the copy has already passed their names.
     #[inline]
     pub(crate) fn update_size_of_copy(&mut self) {
         let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {

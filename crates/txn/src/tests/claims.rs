@@ -36,7 +36,7 @@ fn a_client_yields_only_to_one_that_is_earlier_by_both_arrival_and_rank() {
     assert!(!holds_up(&one, 99, rank(6)) && !holds_up(&one, 101, rank(4)) && !holds_up(&one, 101, rank(5)));
 }
 
-/// A later call of the claimant may seem to have arrived after this job, and would then wait for it.
+/// A later call of the claimant may seem to have arrived after this job, and would then wait for the job.
 #[test]
 fn a_job_within_the_group_yields_by_both_arrival_and_rank_too() {
     let one = claimed();

@@ -1,4 +1,4 @@
-//! For unit tests: calls to groups in memory.
+//! Builds groups in memory, and runs requests and tasks against them.
 
 use std::rc::Rc;
 
@@ -31,7 +31,7 @@ pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> LockHandle {
     LockHandle { txn, ticket }
 }
 
-/// `count` is a power of two.
+/// Groups that divide all slots evenly. `count` is a power of two.
 pub(crate) fn equal_groups(count: u16) -> Vec<Memory> {
     let width = SLOTS / count;
     let slots = |index| SlotRange {
@@ -41,7 +41,7 @@ pub(crate) fn equal_groups(count: u16) -> Vec<Memory> {
     (0..count).map(slots).map(group).collect()
 }
 
-/// Runs a routine to its end, over groups that are numbered by their places. Answers the group of each of its calls.
+/// Runs a task to its end, over groups that are numbered by their indexes. Returns the group of each of its calls.
 pub(crate) fn drive<F: Future<Output = ()> + 'static>(
     groups: &mut [Memory],
     run: impl FnOnce(Link) -> F,

@@ -26,7 +26,7 @@ use crate::tests::groups::ask;
 use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
-/// A job writes a record that all groups have, or else looks for keys.
+/// A test language. A job writes a record that all groups have, or else scans for keys.
 struct OfBucket;
 
 impl Language for OfBucket {
@@ -90,7 +90,7 @@ fn prepare(group: &mut Memory, held: LockHandle) -> Reply {
     ask(group, Request::Prepare { held, primary, effects })
 }
 
-/// Its node has run it as a transaction meanwhile.
+/// The caller's node has meanwhile run the job as a transaction.
 #[test]
 fn a_late_copy_of_a_redirected_call_does_not_run() {
     let mut one = Memory::new(Languages::default().with(OfBucket));
@@ -133,7 +133,7 @@ fn a_primary_says_aborted_only_once_a_majority_has_confirmed_it() {
     assert!(!group(SlotRange::ALL).call(&Request::Outcome(1).job()).is_provisional);
 }
 
-/// Its successor may have let others write.
+/// The leader's successor may have let others write.
 #[test]
 fn a_leader_does_not_confirm_a_reader_alone() {
     let mut one = group(SlotRange::ALL);
@@ -141,7 +141,7 @@ fn a_leader_does_not_confirm_a_reader_alone() {
     assert!(!one.call(&Request::Confirm(held).job()).is_provisional);
 }
 
-/// The asker would call a child that may never get them.
+/// The coordinator would call a child that may never get the slots.
 #[test]
 fn a_leader_does_not_say_alone_that_slots_have_left() {
     let done = group(SlotRange { first: 0, end: 5 }).call(&request(LockMode::Shared, 7, 0).job());
@@ -149,7 +149,7 @@ fn a_leader_does_not_say_alone_that_slots_have_left() {
     assert!(!done.is_provisional);
 }
 
-/// It would wait until its own lock lapses.
+/// Otherwise the job would wait until its own lock expires.
 #[test]
 fn a_job_that_needs_more_slots_gives_its_own_back_first() {
     let (mut one, map) = (group(SlotRange::ALL), Rc::new(Map::new([(0, 0)], false)));
@@ -316,11 +316,11 @@ fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group()
             }
         }
     }
-    // Before these, it has asked both groups whether they answer, and for their locks.
+    // Before these calls, the coordinator has asked both groups whether they answer, and for their locks.
     assert_eq!(asked[4..9], [(1, 250), (1, 500), (1, 1_000), (1, 1_000), (0, 0)]);
 }
 
-/// If it began again at each split, a transaction over all slots would starve while a pool grows.
+/// If it began again at each split, a transaction over all slots would starve while the tables' bucket grows.
 #[test]
 fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
     let mut groups =
@@ -374,7 +374,8 @@ fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
     assert_eq!(prepare(&mut one, held), Reply::Done);
 }
 
-/// It keeps the records of slots that have left, and a coordinator with an old map would read and write those.
+/// The group still has the records of slots that have moved, and a coordinator with an old map would read and write
+/// those.
 #[test]
 fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have_left() {
     let mut parent = group(SlotRange { first: 0, end: 100 });

@@ -186,7 +186,7 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
     assert_eq!(child.database.take_recovery_actions(), [RecoveryAction::Reconcile]);
 }
 
-/// The child may have newer records than all that took part.
+/// The child may have newer records than all groups that were reconciled.
 #[test]
 fn a_parent_is_reconciled_again_when_the_map_shows_a_split_that_it_has_lost() {
     let mut groups = equal_groups(1);

@@ -81,7 +81,7 @@ impl Pair {
         map_to(&mut self.0[1], UPPER);
     }
 
-    /// True if it has reported that the child serves.
+    /// Runs a task to its end. True if it has reported that the child serves.
     fn run(&mut self, mut task: CoordinatorTask, map: &Rc<Map>) -> bool {
         let mut is_split = false;
         for now_ms in (0..100_000).step_by(10) {

@@ -1,5 +1,5 @@
-//! The keys that have changed of late, for nodes whose clients cache values. The leader lists them in memory, and only
-//! while somebody asks. A reader gets every change after its cursor, or is told that any key may have changed.
+//! Lists recently changed keys, for nodes whose clients cache values. The leader keeps the list in memory, and only
+//! while somebody asks for it. A reader gets every change after its cursor, or is told that any key may have changed.
 
 use std::collections::VecDeque;
 
@@ -13,21 +13,21 @@ use crate::state::changed_keys::{ChangeCursor, ChangedKeys};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// Wakes the readers. No [`Kind`](crate::Kind) has this number.
+/// The signal that wakes the readers of the list. Its first byte is the number of no [`Kind`](crate::Kind).
 pub(crate) const CHANGED_KEYS_SIGNAL: Bytes = Bytes::from_static(&[0xff]);
-/// About 60,000 short keys.
+/// The size limit of the list: about 60,000 short keys.
 const BYTES_MAX: usize = 4 << 20;
 const PAGE_BYTES_MAX: usize = 512 << 10;
-/// The list ends if nobody has asked for so long, in milliseconds.
+/// The list is dropped if nobody has asked for it for this many milliseconds.
 const KEPT_MS: u64 = 30_000;
 
 impl Tx {
-    /// The next keys that earlier jobs have changed, and the cursor after them; `None` for any key. If there are none,
-    /// the job may wait for some.
+    /// The next keys that earlier jobs have changed, and the cursor after them. `None` means that any key may have
+    /// changed. If no key has changed, the job may wait for a change.
     pub fn changed_after(&self, cursor: ChangeCursor) -> (Option<Vec<Bytes>>, ChangeCursor) {
         let (list, context) = ((self.random() >> 1) | 1, self.context());
         let state = &mut *self.state();
-        // A follower runs no writes.
+        // A stale read runs at a follower, which executes no writes, so a list there would miss changes.
         state.changed.take_if(|_| context.keeps_expired);
         let changed = state.changed.get_or_insert_with(|| ChangedKeys {
             first: ChangeCursor { list, number: 0 },
@@ -62,7 +62,7 @@ impl Tx {
 }
 
 impl State {
-    /// Lists the keys among the writes of a job that is over. True if readers have something new.
+    /// Adds the keys that a finished job has written to the list. True if readers have something new.
     pub(crate) fn list_changes(&mut self, writes: &[(Name, Option<Bytes>)]) -> bool {
         self.changed
             .take_if(|changed| self.context.time_ms > changed.asked_at_ms + KEPT_MS);
@@ -72,13 +72,13 @@ impl State {
             .stored_root
             .is_some_and(|stored| stored.flushes != self.root.flushes && !active(Mutant::FlushUntracked))
         {
-            // No cursor is in the list any more.
+            // A flush changes every key, so it invalidates all cursors.
             (changed.first.number, changed.bytes) = (before.number + 1, 0);
             changed.keys.clear();
         }
         let (start, end) = names::heads_from(self.root.generation(), 0);
         let heads = writes.iter().filter(|(name, _)| (&start..&end).contains(&name));
-        // The sweep deletes the keys that a split has moved away.
+        // Deleting the keys that a split has moved to another group is no change for clients.
         let is_own = |key: &Bytes| (self.scope.group()).is_none_or(|group| group.slots().contains(slot_of(key)));
         for key in heads
             .filter_map(|(name, _)| Some(names::split_head(name)?.1))

@@ -10,7 +10,7 @@ impl Tx {
         self.state().context.events != 0
     }
 
-    /// What has happened since the last call, in order.
+    /// Takes the events since the last call, in order.
     pub fn take_events(&self) -> Vec<KeyEvent> {
         std::mem::take(&mut self.state().write_set.events)
     }

@@ -11,10 +11,10 @@ use crate::tx::Tx;
 use crate::tx::walk::Walk;
 
 impl Tx {
-    /// The splits in which the group with this first slot took part, in order, or those of all groups. Each of those is
-    /// listed twice.
+    /// The splits in which the group with the first slot `first` took part, in order. With `None`, the splits of all
+    /// groups, in which each split is listed twice.
     ///
-    /// With a slot, the job's topics are that group's from then on.
+    /// With a slot, the job reads that group's topics from then on.
     pub async fn forks(&self, first: Option<u16>) -> Result<Vec<Fork>> {
         if !self.is_split() {
             return Ok(Vec::new());
@@ -28,7 +28,7 @@ impl Tx {
         while let Some((_, record)) = walk.next(self).await {
             forks.push(read(&record).ok_or(Error::Damaged)?);
         }
-        // A transaction has the topics of its first group, and locks others too only after a rescue.
+        // A transaction reads the topics of its first group. It locks other groups too only after a rescue.
         let is_first = first.is_none_or(|first| self.slots().contains(first));
         is_first.then_some(forks).ok_or(Error::Unreadable)
     }

@@ -13,7 +13,7 @@ use crate::tx::walk::Walk;
 pub struct Heads {
     walk: Walk,
     left: u32,
-    /// What the caller has gathered, and a share of what was read. The page ends when that is much.
+    /// The bytes that the caller has gathered, plus a share of those read. The page ends at [`PIPELINE_BYTES`].
     pub bytes: usize,
     /// The first key of the next page.
     pub rest: Option<Bytes>,
@@ -25,12 +25,12 @@ impl Heads {
         Ok(Self::between(start_of(tx, from, 0)?, tx.heads_from(0).1, count))
     }
 
-    /// The same, or without a key from this slot on. In a split bucket it ends before a slot that would need a lock,
-    /// and answers that slot too.
+    /// Like [`Self::new`], but without a key the page begins at `slot`. In a split bucket it ends before the first slot
+    /// that would need a lock, and returns that slot too.
     pub fn within_reach(tx: &Tx, count: u32, from: Option<&[u8]>, slot: u16) -> Result<(Self, Option<u16>)> {
         let start = start_of(tx, from, slot)?;
         let first = names::slot_in(&start);
-        // A leader of release 0.3.0 could not go on from a slot.
+        // A leader of release 0.3.0 could not continue from a slot.
         let may_end = tx.context().has_split_recovery;
         let end_slot = (tx.state().scope.readable_end(first)).filter(|end| may_end && (first + 1..SLOTS).contains(end));
         let end = end_slot.map_or(tx.heads_from(0).1, |slot| names::at_slot(&start, slot));

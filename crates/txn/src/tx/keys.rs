@@ -1,4 +1,4 @@
-//! Reading and writing heads. These functions keep the count of keys, the index of expiries and the notes in step.
+//! A language's access to keys: reading, writing and deleting their heads.
 
 use bytes::Bytes;
 
@@ -29,7 +29,7 @@ impl Tx {
         }
     }
 
-    /// `head` for a record that a scan has found.
+    /// Like [`Self::head`], for a record that a scan has found.
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
         let head = Head::decode(record).ok_or(Error::Damaged)?;
         let time_ms = self.state().context.time_ms;
@@ -40,14 +40,14 @@ impl Tx {
         Ok(Some(head))
     }
 
-    /// True if what has expired must stay for now.
+    /// True if expired keys must not be deleted now.
     pub fn keeps_expired(&self) -> bool {
         let state = self.state();
         state.context.keeps_expired || state.context.time_ms < state.root.expiry_held_until_ms
     }
 
-    /// Nothing expires for so long; 0 ends that. While a bucket copies another server with some lag, only that server
-    /// knows whether a ttl was extended in time.
+    /// Suspends all expiry for `for_ms`; 0 resumes it. While a bucket copies another server with some lag, only that
+    /// server knows whether a ttl was extended in time.
     pub fn hold_expiry(&self, for_ms: u64) -> Result<()> {
         self.need_bucket()?;
         let until_ms = self.context().time_ms.saturating_add(for_ms);
@@ -82,7 +82,7 @@ impl Tx {
             return Err(Error::KeyTooLong { bytes: key.len() });
         }
         let record = head.encode(self.revision(), None);
-        // A key may always shrink.
+        // A key may always shrink, even if it stays above its group's share.
         if old.is_none_or(|old| old.body.len() < head.body.len()) {
             self.check_share(key, record.len())?;
         }
@@ -149,7 +149,7 @@ impl Tx {
         self.state().root.revision
     }
 
-    /// How many keys there are, with expired ones that are not deleted yet.
+    /// How many keys there are, including expired ones that are not deleted yet.
     pub fn key_count(&self) -> Result<u64> {
         self.need_all_groups()?;
         Ok(self.state().own_keys())
@@ -169,7 +169,7 @@ impl Tx {
         }
     }
 
-    /// An id that has no records, for this key and others that [share ids](Tx::shares_ids) with it.
+    /// A new id, without records, for this key and others that [share ids](Tx::shares_ids) with it.
     pub fn new_id(&self, key: &[u8]) -> u64 {
         let root = &mut self.state().root;
         if root.is_split {

@@ -62,12 +62,12 @@ impl Tx {
         })
     }
 
-    /// As a language takes it.
+    /// The `Rc` of this transaction, which languages take.
     pub(crate) fn shared(&self) -> Rc<Self> {
         self.own.upgrade().expect("it is borrowed")
     }
 
-    /// Must not be held over an `await`.
+    /// The borrow must not be held over an `await`.
     #[inline]
     pub(crate) fn state(&self) -> RefMut<'_, State> {
         self.state.borrow_mut()
@@ -78,7 +78,7 @@ impl Tx {
         self.state().context
     }
 
-    /// What a language remembers for the leader's term. No error or abort takes a change of it back.
+    /// A value of a language's own type that lasts for the leader's term. No error or abort rolls a change of it back.
     pub fn memo<T: Default + 'static>(&self) -> Rc<T> {
         let memos = &mut self.state().memos;
         let known = memos.iter().find_map(|memo| memo.clone().downcast().ok());
@@ -183,7 +183,7 @@ impl Tx {
         self.state().write(name, None);
     }
 
-    /// Counts about so many microseconds of work, and pauses if that is due.
+    /// Counts work, in units of about a microsecond, and pauses if that is due.
     pub async fn work(&self, units: usize) {
         let is_due = {
             let State { write_set, context, .. } = &mut *self.state();
@@ -231,7 +231,7 @@ impl Tx {
         })
     }
 
-    /// Counts an element that the operation keeps in memory until it ends.
+    /// Counts an element that the operation keeps in memory until it ends. Fails above [`HELD_BYTES_MAX`].
     pub fn hold(&self, bytes: usize) -> Result<()> {
         let held = &mut self.state().write_set.held_bytes;
         *held = held.saturating_add(bytes).saturating_add(ITEM_BYTES);

@@ -9,7 +9,7 @@ use crate::state::leader::State;
 use crate::tx::Tx;
 
 impl Tx {
-    /// False if the job must not call for a write: its answer is not stored, so it may run twice.
+    /// False if the job must not make a client's write: its answer is not stored, so it may run twice.
     #[inline]
     pub fn may_write(&self) -> bool {
         self.state().write_set.may_write
@@ -35,7 +35,7 @@ impl Tx {
         result
     }
 
-    /// Runs a part of an operation. If it fails, only that part is taken back.
+    /// Runs a part of an operation. If it fails, only that part is rolled back.
     pub async fn attempt<T, E>(
         &self,
         run: impl Future<Output = std::result::Result<T, E>>,
@@ -52,7 +52,7 @@ impl Tx {
         self.state().write_set.depth > 1
     }
 
-    /// An error or an abort will keep all that the job has done up to here. Call it between operations.
+    /// Makes all that the job has done so far safe from a later error or abort. Call it between operations.
     pub fn settle(&self) {
         self.state().settle();
     }
@@ -66,13 +66,13 @@ impl Tx {
         is_long || scope.held_locks().is_some()
     }
 
-    /// What so many bytes of writes count towards the job's limits.
+    /// What writes of this size count towards the job's limits: twice as much while the feed is on.
     pub fn weight_of(&self, bytes: usize) -> usize {
         bytes << u8::from(self.state().write_set.feed_buffer.is_on)
     }
 
     /// Lets `encode` append to the job's replies. It is told how many bytes they may have, so that it can stop early,
-    /// and answers false if it has. An error must end the job.
+    /// and returns false if it has. An error must end the job.
     pub fn reply(&self, encode: impl FnOnce(&mut Vec<u8>, usize) -> bool) -> Result<()> {
         self.check_writes()?;
         let mut state = self.state();
@@ -94,8 +94,8 @@ impl Tx {
         self.state().write_set.signal(kind.signal(key));
     }
 
-    /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does
-    /// no harm twice. Its replies count only if it may wait no longer.
+    /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does no
+    /// harm twice. Its replies are used only if its time to wait is over.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
         self.state().write_set.waits.push(kind.signal(key));
     }

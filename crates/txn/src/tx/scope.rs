@@ -1,4 +1,5 @@
-//! What a job does at the edge of its [scope](super::scope), so that it needs no locks on all slots.
+//! What a job can ask about its [`Scope`]: which slots it may use, and how it gets more. With these a job avoids
+//! locking all slots.
 
 use crate::model::error::{Error, Result};
 use crate::model::head::Head;
@@ -12,7 +13,7 @@ use crate::state::group::Group;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
 
-/// A listing that has found too few keys in the slots that it has locked asks for at least so many times as many.
+/// A listing that has found too few keys in its locked slots asks for at least this many times as many slots.
 const WIDENING_MIN: u64 = 16;
 
 impl Tx {
@@ -21,20 +22,22 @@ impl Tx {
         self.state().scope.group().is_some_and(Group::is_alone)
     }
 
-    /// In a group an error ends the job. It runs again as a transaction, with a lock on the slot of a key that it uses.
+    /// Makes sure that the job runs at a coordinator. At a group's leader the error ends the job, and it runs again as
+    /// a transaction that locks the slot of `key`.
     pub(crate) fn need_coordinator(&self, key: Option<&[u8]>) -> Result<()> {
         if self.is_coordinated() {
             return Ok(());
         }
         let own = self.slots();
-        // Jobs without keys should not queue for one slot.
+        // Jobs without keys take a random slot, so that they don't all queue for the same lock.
         let first = key.map_or_else(|| own.first + self.random() as u16 % own.len().max(1), slot_of);
         let need = Need::Range(SlotRange { first, end: first + 1 });
         self.state().write_set.obstacle.get_or_insert(Obstacle::Needs(need));
         Err(Error::OutOfReach)
     }
 
-    /// True if a key has expired, but [the job](Self::is_passing) can't delete it. A listing leaves it out.
+    /// True if a key has expired, but the job has only [passing locks](Self::is_passing) and can't delete it. A listing
+    /// leaves the key out.
     pub fn hides(&self, head: &Head) -> bool {
         let time_ms = self.context().time_ms;
         self.is_passing() && head.is_expired(time_ms) && time_ms >= self.state().root.expiry_held_until_ms
@@ -55,7 +58,8 @@ impl Tx {
         self.state().check_bucket(Need::Bucket)
     }
 
-    /// For an operation that looks at all keys. In a split bucket an error ends the job, and it runs again.
+    /// Call this before an operation that reads all keys, but needs no consistent snapshot. In a split bucket an error
+    /// ends the job, and it runs again with access to all groups.
     pub fn need_all_groups(&self) -> Result<()> {
         let need = if self.is_nested() {
             Need::Bucket
@@ -65,14 +69,15 @@ impl Tx {
         self.state().check_bucket(need)
     }
 
-    /// A listing has come to the end of `done`, with fewer keys than it wants. Answers whether it goes on in the next
-    /// slot. An error ends the job, and it runs again with more slots.
+    /// Call this when a listing has reached the end of `done`, having `seen` fewer keys than it `wanted`. Returns
+    /// whether it continues in the next slot. An error ends the job, and it runs again with more slots.
     pub fn may_list_on(&self, done: SlotRange, seen: u32, wanted: u32) -> Result<bool> {
         let is_nested = self.is_nested();
         let mut state = self.state();
         let need = match &state.scope {
             Scope::Whole => return Ok(false),
-            // At a lock, or once in a group of many pages, another call is cheaper than a transaction.
+            // If a lock has stopped the listing, or the group has many pages of keys, another call is cheaper than a
+            // transaction.
             Scope::Group(group) if done.end < group.slots().end || state.own_keys() >= wanted.into() => {
                 return Ok(false);
             }
@@ -91,7 +96,8 @@ impl Tx {
         may_continue.then_some(true).ok_or(Error::OutOfReach)
     }
 
-    /// True if the job looks at all groups without holding up any. It can't delete the expired keys that it meets.
+    /// True if the job has only passing locks: it reads groups without blocking their writers. It can't delete the
+    /// expired keys that it meets.
     pub fn is_passing(&self) -> bool {
         (self.state().scope.held_locks()).is_some_and(|locks| locks.mode == LockMode::Passing)
     }
@@ -101,13 +107,14 @@ impl Tx {
         self.state().check_bucket(Need::Alignment)
     }
 
-    /// False if the expiry sweep must leave this record and its key alone for now: its slot is locked, or has left.
+    /// False if the expiry sweep must leave this record and its key alone for now: its slot is locked, or has moved
+    /// away.
     pub fn may_clean(&self, name: &[u8]) -> bool {
         let state = self.state();
         let Some(group) = state.scope.group() else { return true };
         let (slot, mode) = match names::owner_of(name) {
             Owner::Slot(slot) => (slot, LockMode::Exclusive),
-            // A transaction that writes it has locked the last slot, and so has a split that copies it.
+            // A transaction that writes a shared record has locked the last slot, and so has a split that copies it.
             Owner::Everywhere => (group.slots().end - 1, LockMode::Shared),
             Owner::Group => return true,
         };
@@ -135,19 +142,19 @@ impl Tx {
         grant.map_or(state.context.time_ms, |grant| grant.time_ms)
     }
 
-    /// For the sweep: see [`Done::jobs`](crate::model::step::Done::jobs).
+    /// Lets the sweep ask its node to run a job that may need other groups; see [`Done::jobs`](crate::Done::jobs).
     pub fn run_apart(&self, job: Job) {
         self.state().write_set.jobs.push(job);
     }
 
-    /// The group's sweep does not keep up with its writers.
+    /// Records whether the group's sweep fails to keep up with its writers.
     pub fn set_behind(&self, is_behind: bool) {
         if let Some(group) = self.state().scope.group_mut() {
             group.is_behind = is_behind;
         }
     }
 
-    /// True if the sweep of one of the job's groups has said so.
+    /// True if the sweep of one of the job's groups [is behind](Self::set_behind).
     pub fn is_behind(&self) -> bool {
         match &self.state().scope {
             Scope::Whole => false,
@@ -156,8 +163,8 @@ impl Tx {
         }
     }
 
-    /// What to add to a ttl that goes to another slot, so that it can't end early: groups tell their times at different
-    /// moments.
+    /// What to add to a ttl that moves to another slot, so that it can't end early: the groups have reported their
+    /// times at different instants.
     pub fn time_slack_ms(&self) -> u64 {
         self.state().scope.held_locks().map_or(0, |locks| locks.slack_ms)
     }
@@ -167,7 +174,8 @@ impl Tx {
         self.state().scope.group_mut()?.lowest_timed_key.take()
     }
 
-    /// True for a record of a slot that is another group's. A group may keep those for long, so a sweep must pass them.
+    /// True for a record whose slot belongs to another group. A parent may retain such records for long, so a sweep
+    /// must skip them.
     pub fn has_left(&self, name: &[u8]) -> bool {
         let own = self.state().scope.group().map(Group::slots);
         own.is_some_and(|own| matches!(names::owner_of(name), Owner::Slot(slot) if !own.contains(slot)))

@@ -15,7 +15,8 @@ use crate::state::background::key_uses::Use;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
 
-/// The uses of twice this many keys are remembered, in about 10 MB.
+/// The size limit of each of the two maps in [`KeyUses`](crate::state::background::key_uses::KeyUses). Together they
+/// take about 10 MB.
 const RECENT_KEYS_MAX: usize = 1 << 17;
 /// Counts of uses are halved after this many writes for each key of the bucket.
 const WRITES_PER_HALVING: u64 = 8;
@@ -33,8 +34,8 @@ impl Tx {
         Some(all.saturating_sub(state.foreign_bytes()?))
     }
 
-    /// In a split bucket with a size: refuses a record of this key that has more bytes than the key's group may hold.
-    /// It would be evicted at once, although the bucket as a whole may have room for it.
+    /// In a split bucket with a size limit: refuses a record of this key that is larger than its group's share. It
+    /// would be evicted at once, although the bucket as a whole may have room for it.
     #[inline]
     pub fn check_share(&self, key: &[u8], record_bytes: usize) -> Result<()> {
         let state = self.state();
@@ -53,12 +54,12 @@ impl Tx {
         }
     }
 
-    /// A whole bucket that [may be split](crate::model::context::Moment::may_split) is about so large.
+    /// Reports the approximate size of an unsplit bucket that [may be split](crate::JobContext::may_split).
     pub fn estimate_size(&self, bytes: u64) {
         self.state().estimated_bytes = bytes;
     }
 
-    /// Deletes a record of this length that the job may not have read.
+    /// Deletes a record that the job may not have read. `length` is that of its value, for the bucket's size.
     pub fn delete_unread(&self, name: Name, length: usize) {
         let mut state = self.state();
         if state.write_set.writes.get(&name).is_none() {
@@ -74,7 +75,7 @@ impl Tx {
         was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
     }
 
-    /// A job has looked up a key that exists.
+    /// Counts a use of an existing key, for eviction by LRU or LFU.
     pub(crate) fn note_use(&self, key: &[u8]) {
         let state = &mut *self.state();
         if !state.has_size() || state.context.size.eviction == Eviction::Never {
@@ -91,7 +92,7 @@ impl Tx {
     }
 }
 
-/// Counts one more page, if the size is wanted and unknown. The job must not have written yet. True if it did.
+/// Counts one more page, if the size is needed and unknown; true if it has. The job must not have written yet.
 pub(crate) async fn count(tx: &Tx) -> bool {
     let (from, end, before) = {
         let state = tx.state();

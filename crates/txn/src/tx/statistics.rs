@@ -15,7 +15,7 @@ use crate::tx::Tx;
 
 /// Pages that a count or a sample reads at most. The bucket's other jobs wait meanwhile.
 const PAGES_MAX: usize = 4;
-/// A count of more than a page is good for so long, in milliseconds. Many clients ask whenever they connect.
+/// A count that took more than a page is cached for this many milliseconds. Many clients ask whenever they connect.
 const KEPT_MS: u64 = 1_000;
 
 impl Tx {
@@ -33,7 +33,7 @@ impl Tx {
         }
     }
 
-    /// The same for this group alone.
+    /// Like [`Tx::statistics`], for this group alone.
     pub(crate) async fn own_statistics(&self) -> Statistics {
         let now_ms = self.context().time_ms;
         let root = self.state().root;
@@ -89,7 +89,7 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
 struct Sample {
     pages: usize,
     records: usize,
-    /// When those expire that do.
+    /// The expiry times of those records that have one.
     times: Vec<u64>,
     is_whole: bool,
 }

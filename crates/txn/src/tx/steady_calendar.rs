@@ -1,9 +1,9 @@
-//! The steady calendar of a split bucket's group: it is set by the calendar once, and then ticks with the group's time.
-//! A split hands it on.
+//! The steady calendar of a split bucket's group: it is set from the wall clock once, and then advances with the
+//! group's time. A child inherits it in a split.
 //!
 //! It is for ttls that a language keeps in its own records. Unlike those in heads, they are not translated when a
-//! backup is restored into groups with other times. Steady dates stay close to the calendar, so they keep their order.
-//! And the calendar dates that release 0.3.0 has stored there are steady dates too.
+//! backup is restored into groups with other times. Steady dates stay close to the wall clock, so they keep their
+//! order. And the wall-clock times that release 0.3.0 has stored there are valid steady dates too.
 
 use crate::model::slots::slot_of;
 use crate::tx::Tx;
@@ -18,7 +18,7 @@ pub struct SteadyDate {
 }
 
 impl Tx {
-    /// In the group of this key; `None` in a whole bucket, or until [`Tx::start_steady_calendar`].
+    /// The steady date in the group of this key; `None` in an unsplit bucket, or until [`Tx::start_steady_calendar`].
     pub fn steady_date(&self, key: &[u8]) -> Option<SteadyDate> {
         let state = self.state();
         let (time_ms, shift_ms) = match state.scope.held_locks() {
@@ -34,8 +34,8 @@ impl Tx {
         })
     }
 
-    /// The job is about to store a ttl. The groups of a transaction start theirs when they apply a name in
-    /// [`TIMED_KEYS`](crate::model::names::TIMED_KEYS).
+    /// Call this before the job stores a ttl. The groups of a transaction start their calendars when they apply a name
+    /// in [`TIMED_KEYS`](crate::names::TIMED_KEYS).
     pub fn start_steady_calendar(&self) {
         self.state().start_steady_calendar();
     }

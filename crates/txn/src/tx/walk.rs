@@ -19,7 +19,7 @@ impl Walk {
         Self::over(Range::forwards(start, end, first_page_records))
     }
 
-    /// The same records, the highest name first.
+    /// The records from `start` up to `end`, the highest name first.
     pub fn backwards(start: Bytes, end: Bytes, first_page_records: u32) -> Self {
         Self::over(Range::backwards(start, end, first_page_records))
     }

@@ -1,5 +1,5 @@
-//! Optimistic concurrency without state for each client. A key that exists shows its revision. For a key that is
-//! absent, the leader knows when it last deleted a key with a similar hash. In doubt a key counts as changed.
+//! `WATCH`: optimistic concurrency without state for each client. A key that exists shows its revision. For a key that
+//! is absent, the leader knows when it last deleted a key with a similar hash. In doubt a key counts as changed.
 
 use crate::model::error::Result;
 use crate::model::slots::slot_of;
@@ -8,7 +8,7 @@ use crate::tx::Tx;
 
 impl Tx {
     /// True if the key has certainly not changed since its group was at `revision`. The job must
-    /// [declare](crate::language::Language::declare) the key: a transaction learns of no other key's deletion.
+    /// [declare](crate::Language::declare) the key: a transaction learns of no other key's deletion.
     pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
         let head = self.head(key).await?;
         let state = self.state();
@@ -29,7 +29,7 @@ impl Tx {
     /// A revision below those of all later changes of a key that was just read.
     pub fn revision_for(&self, key: &[u8]) -> u64 {
         let state = self.state();
-        // A transaction that writes takes all its groups up to its own revision.
+        // A transaction that writes raises all its groups to its own revision.
         let locks = state.scope.held_locks().filter(|locks| !locks.is_exclusive());
         let grant = locks.and_then(|locks| locks.grant_of(slot_of(key)));
         grant.map_or(state.root.revision, |grant| grant.revision)

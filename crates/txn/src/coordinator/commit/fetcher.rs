@@ -1,7 +1,7 @@
 //! Fetches the records of a transaction's job from the groups that have granted its locks.
 //!
-//! A job that reads a little in each group, such as a table's counts, holds up the whole bucket meanwhile. So while it
-//! goes from one group to the next, ever more of the following ones are asked at once.
+//! A job that reads a little in each group, such as a table's counts, blocks the whole bucket meanwhile. So as it goes
+//! from one group to the next, the fetcher reads ahead in a growing number of groups at once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,27 +16,27 @@ use crate::protocol::locks::{LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reply, Request};
 use crate::state::held_locks::HeldLocks;
 
-/// So many groups are asked for a page at once.
+/// At most this many groups are asked for a page at once.
 const GROUPS_MAX: usize = 32;
-/// After a longer page, the next group is asked alone.
+/// After a page that is longer than this, the fetcher does not read ahead.
 const SHORT_PAGE_BYTES: usize = 4 << 10;
 
 pub(crate) enum Failure {
     Unreadable,
-    /// The lock, or the call.
+    /// The lock was lost, or the call has failed.
     Lost,
 }
 
 pub(crate) struct Fetcher {
     link: Link,
-    /// They came with the grants.
+    /// The records that came with the grants.
     heads: BTreeMap<Name, Option<Bytes>>,
     heads_bytes: usize,
     /// The pages that the job will probably ask for next.
     ahead: VecDeque<(Range, Page)>,
-    /// Where the last page ended, if it was short and a group's last.
+    /// Where the last page ended, if it was short and reached the end of its group.
     group_end: Option<Name>,
-    /// How many were last asked at once.
+    /// How many groups were last asked at once.
     groups: usize,
 }
 
@@ -98,7 +98,7 @@ impl Fetcher {
         Ok(page)
     }
 
-    /// Answers the page of this range, and keeps those of the next groups.
+    /// Returns the page of this range, and reads ahead in the next groups.
     async fn fetch_pages(&mut self, locks: &HeldLocks, index: usize, range: &Range) -> Result<Page, Failure> {
         let next = (index + 1..index + self.groups).map_while(|index| range_of_group(locks, index, range));
         let ranges = Vec::from_iter([range.clone()].into_iter().chain(next));
@@ -126,7 +126,8 @@ impl Failure {
     }
 }
 
-/// All names of one group in the space of `like`. `None` for the last group, where the job's range has its own end.
+/// The range of all names that one group has in the space of `like`. `None` for the last group, where the job's range
+/// has its own end.
 fn range_of_group(locks: &HeldLocks, index: usize, like: &Range) -> Option<Range> {
     let slots = locks.grants.get(index)?.grant.slots.bounds();
     let is_walk = (locks.is_bucket || locks.mode == LockMode::Passing) && like.direction == Direction::Forwards;

@@ -1,10 +1,11 @@
-//! The coordinator of a transaction, at the client's node: it locks, runs the job on records that it fetches, and ends
-//! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the
-//! home.
+//! Two-phase commit at the client's node. The coordinator locks slots, runs the job on records that it fetches, and
+//! commits. It keeps no state that others need: if it dies, its locks expire, and prepared groups ask the primary
+//! participant for the outcome.
 //!
-//! It asks all groups at once and without waiting. If one is busy, it keeps only the locks on lower slots and waits for
-//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps
-//! the lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
+//! It first asks all groups for locks at once, without waiting. If one is busy, it keeps only the locks on lower slots
+//! and waits for that group, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is
+//! busy. It also keeps the lower locks if a group has been split: the tables' bucket may split faster than all its
+//! groups can be locked.
 
 pub(crate) mod fetcher;
 pub(crate) mod passing_locks;
@@ -36,29 +37,29 @@ const REPEATS_MAX: u32 = 3;
 /// Takes, keeps and ends the locks of one attempt after another.
 pub(crate) struct Coordinator {
     pub link: Link,
-    /// Instead of the node's.
+    /// Overrides the node's map; see [`Self::within`].
     map: Option<Rc<Map>>,
     refusals: u32,
     lock_timeout_ms: u64,
-    /// When its client began, if it was told, and else when it first asked for locks. The job may have waited long in
-    /// one group before it learnt that it needs others.
+    /// When the client's request began, if known, and else when the coordinator first asked for locks. The job may have
+    /// waited long in one group before it learnt that it needs others.
     since_ms: Option<u64>,
     renewed_ms: u64,
-    /// What the last attempt has left to the next, if it has waited for an element.
+    /// The locks that the next attempt inherits, if the last one has waited for an element.
     turn: Option<Turn>,
-    /// Only a job that blocks to take an element has one.
+    /// The client's position in the groups' queues, if the job blocks to take an element.
     position: Option<QueuePosition>,
-    /// Above the [round](Wanted::round) of each of its grants.
+    /// Above the [round](LockRequest::round) of every grant so far.
     next_round: u32,
 }
 
-/// What came of a two-phase commit.
+/// The result of a two-phase commit.
 #[derive(PartialEq)]
 pub(crate) enum CommitOutcome {
-    /// The other groups have yet to be told.
+    /// The primary participant has committed. The other groups have yet to be told.
     Committed,
     Aborted,
-    /// The home did not answer.
+    /// The primary participant did not answer, so the transaction may or may not have committed.
     Unknown,
 }
 
@@ -77,7 +78,7 @@ impl Coordinator {
         }
     }
 
-    /// It asks this group for all slots, whatever the node's map says.
+    /// A coordinator that asks this group for all locks, whatever the node's map says.
     pub(crate) fn within(link: Link, group: GroupNumber) -> Self {
         Self {
             map: Some(Rc::new(Map::new([(0, group)], false))),
@@ -89,7 +90,7 @@ impl Coordinator {
         self.map.clone().unwrap_or_else(|| self.link.map())
     }
 
-    /// `None` if it holds nothing, and may try again.
+    /// Locks `slots` in all their groups. After `None` the coordinator holds no lock, and may try again.
     pub(crate) async fn lock(&mut self, slots: &SlotSet, mode: LockMode, reads: &Reads) -> Option<HeldLocks> {
         let link = self.link.clone();
         let holds_up_all = mode != LockMode::Passing && slots.is_all() && self.map().ranges().count() > 1;
@@ -116,13 +117,13 @@ impl Coordinator {
         } else {
             1
         };
-        // A slow link must not fail for ever.
+        // The timeout grows with each refusal, so that a slow link does not fail for ever.
         let timeout_ms = (LOCK_TIMEOUT_MS << self.refusals.min(2)).min(LOCK_EXPIRY_MS / 2);
-        // All groups have just answered, so it is no dead group that keeps one busy.
+        // If all groups have just answered, a busy one is not stuck behind a dead one, so it is worth asking again.
         let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
-            // Whoever holds up nobody may wait anywhere.
+            // Waiting can't deadlock for the lowest missing lock, nor for passing locks, which block nobody.
             let may_wait = asked.len() == 1 || is_passing;
             let send = |(group, slots): &(GroupNumber, SlotSet)| {
                 let reads = reads.within(slots, *group == primary);
@@ -167,7 +168,7 @@ impl Coordinator {
                         has_gap = true;
                     }
                     other => {
-                        // It may have granted the lock, and then met a damaged record.
+                        // The group may have granted the lock, and then met a damaged record.
                         if let Some(Reply::Refused(_)) = other {
                             let is_committed = false;
                             link.tell(*group, &Request::End { txn, is_committed });
@@ -214,7 +215,7 @@ impl Coordinator {
                 link.sleep(1 + link.random() % 20).await;
             }
             Some((group, Some(Reply::OutOfTurn))) => self.queue_in(group, slots).await,
-            // It waits for a group that is down while it holds nothing.
+            // The group seems to be down. Wait for it here, while no lock is held.
             Some((group, None)) => {
                 let is_committed = false;
                 link.call(group, &Request::End { txn, is_committed }).await;
@@ -225,7 +226,8 @@ impl Coordinator {
         None
     }
 
-    /// Waits behind the earlier clients of one group. The next attempt finds that group's lock its own.
+    /// Waits behind the earlier blocked clients of one group. The next attempt inherits the lock that this group then
+    /// grants.
     async fn queue_in(&mut self, group: GroupNumber, slots: &SlotSet) {
         let mut parts = self.map().share_out(slots).into_iter();
         if let Some((position, (_, slots))) = self.position.as_ref().zip(parts.find(|part| part.0 == group)) {
@@ -237,12 +239,12 @@ impl Coordinator {
                 round: 0,
             };
             self.turn = Some(position.queue(&self.link, group, wanted).await);
-            // If it kept its age, it would go before those clients in the other groups' queues for locks.
+            // With its old age, the transaction would overtake those clients in the other groups' lock queues.
             (self.refusals, self.since_ms) = (0, None);
         }
     }
 
-    /// The job waits for no element any more.
+    /// Gives up the job's inherited locks and its claims, once it waits for no element any more.
     fn leave(&mut self) {
         if let Some(turn) = self.turn.take() {
             turn.give_up(&self.link);
@@ -256,7 +258,7 @@ impl Coordinator {
         self.lock_timeout_ms = (2 * self.lock_timeout_ms).min(LOCK_TIMEOUT_MS_MAX);
     }
 
-    /// Keeps the locks from lapsing.
+    /// Renews the locks if that is due, so that they don't expire.
     pub(crate) fn renew(&mut self, locks: &HeldLocks) {
         if self.link.now_ms() >= self.renewed_ms + LOCK_EXPIRY_MS / 4 {
             self.renewed_ms = self.link.now_ms();
@@ -266,7 +268,7 @@ impl Coordinator {
         }
     }
 
-    /// For a transaction that is sure not to commit.
+    /// Releases the locks of a transaction that is sure not to commit.
     pub(crate) fn release(&self, locks: &HeldLocks) {
         let (txn, is_committed) = (locks.txn, false);
         locks
@@ -274,7 +276,7 @@ impl Coordinator {
             .for_each(|group| self.link.tell(group, &Request::End { txn, is_committed }));
     }
 
-    /// True if a group has yet to be reconciled. It has released the locks then, and has paused.
+    /// If one of the groups has yet to be reconciled, releases the locks, pauses, and returns true.
     pub(crate) async fn yields_to_reconciling(&self, locks: &HeldLocks) -> bool {
         let yields = locks.is_unaligned() && self.link.state().context.has_split_recovery;
         if yields {
@@ -284,7 +286,8 @@ impl Coordinator {
         yields
     }
 
-    /// `effects` has one for each grant.
+    /// Prepares all groups but the primary participant, and then asks that one to decide. `effects` has one item for
+    /// each grant.
     pub(crate) async fn commit(&mut self, locks: &HeldLocks, effects: Vec<Effects>) -> CommitOutcome {
         let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
         let (primary, held) = (locks.primary(), locks.handle(0));
@@ -295,8 +298,8 @@ impl Coordinator {
             (self.link).send(group, &Request::Prepare { held, primary, effects }, 0, TIMEOUT_MS)
         };
         let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
-        // Long shares take time to log, in which the home's lock would lapse. A short one is late only if its group is
-        // down, and then the lock should.
+        // Large effects take time to log, in which the primary's lock would expire. A small prepare is late only if its
+        // group is down, and then the lock should expire.
         while is_long && !self.link.end_within(&numbers, LOCK_EXPIRY_MS / 4).await {
             self.renew(locks);
         }
@@ -325,7 +328,7 @@ impl Coordinator {
         }
     }
 
-    /// The last step after [`Verdict::Committed`]. True if all groups have applied it.
+    /// Tells the other groups of a [committed](CommitOutcome::Committed) transaction. True if all have applied it.
     pub(crate) async fn finish(&self, locks: &HeldLocks) -> bool {
         tell_commit(&self.link, locks.txn, locks.primary(), &others_of(locks)).await
     }
@@ -335,7 +338,8 @@ fn others_of(locks: &HeldLocks) -> Vec<GroupNumber> {
     locks.groups().skip(1).collect()
 }
 
-/// The home forgets the decision only when all others have committed their parts: they would take it for aborted.
+/// Tells the other groups to commit; true if all have. Only then may the primary forget the decision: a group that
+/// asked it afterwards would be told "aborted".
 pub(crate) async fn tell_commit(link: &Link, txn: TxnId, primary: GroupNumber, others: &[GroupNumber]) -> bool {
     let is_committed = true;
     let replies = link.call_all(others.iter().map(|group| (*group, Request::End { txn, is_committed })));

@@ -1,5 +1,5 @@
-//! Lets a job look at those groups that answer in time. Its locks are [passing](Mode::Passing) ones, so they hold up
-//! nobody and need no order.
+//! Takes [passing](LockMode::Passing) locks in those groups that answer in time, for `SCAN` and statistics. Such locks
+//! block nobody, so they need not be taken in order.
 
 use crate::coordinator::task::Link;
 use crate::language::ListedPage;
@@ -10,13 +10,13 @@ use crate::protocol::locks::{
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::{GroupGrant, HeldLocks};
 
-/// The pause after a survey has got nothing, in milliseconds.
+/// The pause after an attempt that has got no lock, in milliseconds.
 pub(crate) const AGAIN_MS: u64 = 20;
-/// A page of SCAN asks so many groups at most. If they have fewer keys than it wants, it is short.
+/// A page of SCAN asks at most this many groups. If they have fewer keys than the client wants, the page is short.
 const SCAN_GROUPS_MAX: usize = 32;
 
 /// For a [scan](ListedPage::Scan), locks the groups from its slot on, up to the first that does not answer. For any
-/// other page, locks all that answer. `None` if it has got none, and may try again.
+/// other page, locks all that answer. `None` if no lock was granted; the caller may try again.
 pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
     let (txn, mode, began_ms) = (link.random(), LockMode::Passing, link.now_ms());
     let (is_scan, first) = match page {
@@ -53,7 +53,7 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
             }
             Some(Reply::Moved(end)) => {
                 link.on_moved(group, end).await;
-                // Otherwise the new group can't be asked yet, and counts as one that does not answer.
+                // If the map does not show the new group yet, that counts as a group that does not answer.
                 has_moved |= link.map().group_of(slots.bounds().end - 1) != group;
                 has_gap = true;
             }
@@ -84,8 +84,8 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
     })
 }
 
-/// True if every group answers, and has its slots. Whoever needs all slots asks this first, so that it locks none while
-/// a group is down, or is being filled after a rescue.
+/// True if every group answers and has its slots. A transaction over all slots asks this first, so that it locks
+/// nothing while a group is down, or is being refilled after a rescue.
 pub(crate) async fn all_answer(link: &Link) -> bool {
     let map = link.map();
     let replies = link.call_all(map.ranges().map(|(group, _)| (group, Request::Serves)));

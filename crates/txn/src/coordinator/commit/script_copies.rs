@@ -14,8 +14,8 @@ use crate::protocol::requests::{Reply, Request, SHAS_MAX};
 /// silent. Clients must hear of a miss well before their timeout, so that they can send the text.
 const SEARCH_MS: [u64; 2] = [250, 2_500];
 
-/// Sends the scripts that a committed transaction has loaded to the groups that had no part in it. Those of EVAL stay:
-/// some programs make a new text for each call, which would then cost an entry in every group's log.
+/// Sends the scripts that a committed transaction has loaded to the groups that had no part in it. Those of EVAL are
+/// not sent: some programs make a new text for each call, which would then cost an entry in every group's log.
 pub(crate) fn spread(link: &Link, holders: &[GroupNumber], scripts: Vec<Script>) {
     for script in scripts.into_iter().filter(|script| script.shelf == Shelf::Loaded) {
         tell_others(link, holders, &Request::KeepScript(script));
@@ -28,7 +28,7 @@ fn tell_others(link: &Link, holders: &[GroupNumber], request: &Request) {
     link.tell_all(groups.filter(|group| !holders.contains(group)), request);
 }
 
-/// Gives `home` those of the scripts that a group has which answers. `None` if it is to be tried again.
+/// Copies these scripts to `primary`, from any group that has them and answers. `None` if the caller should try again.
 pub(crate) async fn fetch(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option<()> {
     for shas in shas.chunks(SHAS_MAX) {
         fetch_some(link, primary, shas).await?;
@@ -63,7 +63,7 @@ async fn fetch_some(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option
                         match copy(link, group, primary, sha).await? {
                             Reply::Done => _ = missing.remove(sha),
                             Reply::Busy => return None,
-                            // The home's disk is full, so it would refuse every other copy too.
+                            // The primary's disk is full, so it would refuse every other copy too.
                             Reply::Refused(_) => return Some(()),
                             _ => {}
                         }
@@ -76,7 +76,7 @@ async fn fetch_some(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option
     (!link.is_cancelled()).then_some(())
 }
 
-/// The reply of `target`, or `Lost` if `source` no longer has the script.
+/// Copies one script. Returns the reply of `target`, or `Lost` if `source` no longer has the script.
 async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes) -> Option<Reply> {
     let Reply::Script(Some(script)) = link.call(source, &Request::GetScript(sha.clone())).await? else {
         return Some(Reply::Lost);
@@ -84,7 +84,7 @@ async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes
     let request = Request::KeepScript(script);
     let reply = link.call(target, &request).await?;
     if reply == Reply::Done {
-        // The text is in use in several groups. Otherwise each of the rest would ask all others for it.
+        // The script is in use in several groups, so send it to all. Otherwise each of the rest would search for it.
         tell_others(link, &[source, target], &request);
     }
     Some(reply)

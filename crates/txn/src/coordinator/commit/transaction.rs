@@ -34,9 +34,9 @@ use crate::state::held_locks::HeldLocks;
 use crate::state::scope::Scope;
 
 impl CoordinatorTask {
-    /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
-    /// `since_ms` is when its client began, by the clock of [`Self::go_on`]: older jobs go first in the queues for
-    /// locks.
+    /// Runs one operation as a transaction. It may wait for an element for `wait_ms`, and is stopped when it has run
+    /// for `job_ms_max`. `since_ms` is when its client began, by the clock of [`Self::advance`]: older jobs go first in
+    /// the lock queues.
     pub fn transaction(
         map: Rc<Map>,
         context: JobContext,
@@ -95,9 +95,9 @@ struct Transaction {
     job: Job,
     reads: Reads,
     needs: Needs,
-    /// See [`Language::listed_page`](crate::language::Language::listed_page).
+    /// See [`Language::listed_page`](crate::Language::listed_page).
     page: Option<ListedPage>,
-    /// The scripts that the last run has missed, and that have not been sought for its home.
+    /// The scripts that the last run did not find, and that have not yet been searched for on behalf of its primary.
     missed: Vec<Bytes>,
     sought: BTreeSet<(GroupNumber, Bytes)>,
     waits_until_ms: u64,
@@ -105,7 +105,7 @@ struct Transaction {
 }
 
 impl Transaction {
-    /// False if it has had no effect, and is to be tried again.
+    /// Locks, runs and commits once. False if that has had no effect, and is to be tried again.
     async fn attempt(&mut self) -> bool {
         let Some(AccessPlan { slots, names }) = self.plan().await else {
             return false;
@@ -121,14 +121,16 @@ impl Transaction {
         if self.coordinator.yields_to_reconciling(&locks).await {
             return false;
         }
-        // Only beside a member of release 0.3.0, where nothing reconciles: the transaction aligns the groups itself.
+        // This happens only while a member runs release 0.3.0, which can't reconcile. The transaction then aligns the
+        // groups itself.
         if locks.is_unaligned() && !locks.meets(Need::Alignment) {
             self.needs.add(Need::Alignment);
             self.coordinator.release(&locks);
             return false;
         }
         if mode == LockMode::Passing && self.page != Some(ListedPage::Statistics) && locks.differ_in_flushes() {
-            // It would miss the keys that the flush's transaction writes again. Shared locks wait for its end.
+            // A flush is under way, and the listing would miss the keys that the flush's transaction writes again.
+            // Retry with shared locks, which wait for its end.
             self.page = None;
             self.needs.add(Need::Bucket);
             self.coordinator.release(&locks);
@@ -219,7 +221,7 @@ impl Transaction {
         }
     }
 
-    /// `None` if a group has not answered.
+    /// Plans the job, and fetches the shared records that the plan needs. `None` if a group has not answered.
     async fn plan(&self) -> Option<AccessPlan> {
         let (link, map) = (&self.coordinator.link, self.coordinator.link.map());
         let Some(language) = self.languages.find(self.job.language()).filter(|it| it.plans()) else {
@@ -252,7 +254,7 @@ impl Transaction {
         link.report(Report::Answer(replies));
     }
 
-    /// Runs the job, and answers the root after it too. `None` if a lock is lost.
+    /// Runs the job on a temporary database, and returns its result and the root after it. `None` if a lock was lost.
     async fn run(&mut self, locks: &mut HeldLocks) -> Option<(Done, Root)> {
         let link = self.coordinator.link.clone();
         let mut fetcher = Fetcher::new(link.clone(), locks);

@@ -10,18 +10,18 @@ use crate::protocol::requests::{Reads, Request};
 use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::state::held_locks::HeldLocks;
 
-/// At a coordinator: the locks that groups may have granted again, or may still.
+/// The locks that groups may have granted again to a waiting transaction, or may still grant.
 pub(crate) struct Turn {
     pub txn: TxnId,
     /// Where the next attempt's rounds begin, so that it gets new tickets.
     pub round: u32,
     pub groups: Vec<GroupNumber>,
-    /// The next attempt claims its keys. Later ones don't, so that claims lapse while a group is down.
+    /// The next attempt claims its keys. Later ones don't, so that claims expire while a group is down.
     pub follows_wait: bool,
 }
 
 impl QueuePosition {
-    /// For a job that began at this time of the link.
+    /// The position of a job whose client began at `since_ms`, by the link's clock.
     pub(crate) fn new(link: &Link, since_ms: Option<u64>) -> Self {
         let age_ms = since_ms.map_or(0, |since_ms| link.now_ms().saturating_sub(since_ms));
         let since_wall_ms = link.state().context.wall_ms.saturating_sub(age_ms);
@@ -32,7 +32,7 @@ impl QueuePosition {
         }
     }
 
-    /// The request for a lock, in the attempt that has this turn.
+    /// Builds the lock request of an attempt. Directly after a wait, it claims the keys in its slots.
     pub(crate) fn request(&self, wanted: LockRequest, reads: Reads, turn: Option<&Turn>) -> Request {
         let follows_wait = turn.is_some_and(|turn| turn.follows_wait);
         let is_claimed = |signal: &&Bytes| follows_wait && wanted.slots.around(slot_of(&signal[1..])).is_some();
@@ -48,7 +48,7 @@ impl QueuePosition {
         }
     }
 
-    /// The job holds no lock. It waits in a group until the earlier clients there have been served.
+    /// Waits in a group until the earlier clients there have been served. The job must hold no lock.
     pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: LockRequest) -> Turn {
         let (txn, rank, signals) = (wanted.txn, self.rank, Vec::new());
         let request = Request::LockInTurn {
@@ -67,7 +67,7 @@ impl QueuePosition {
         }
     }
 
-    /// Ends its claims.
+    /// Ends the client's claims.
     pub(crate) fn leave(self, link: &Link) {
         let slots = SlotSet::from_iter(self.keys().map(slot_of));
         let groups = link.map().share_out(&slots).into_iter().map(|(group, _)| group);
@@ -76,15 +76,15 @@ impl QueuePosition {
 }
 
 impl Turn {
-    /// No attempt will use it.
+    /// Releases the locks, because no attempt will inherit them.
     pub(crate) fn give_up(self, link: &Link) {
         let (txn, is_committed) = (self.txn, false);
         link.tell_all(self.groups, &Request::End { txn, is_committed });
     }
 }
 
-/// The job has found no element. It unlocks, and goes on when some group may have one. Answers the groups that keep
-/// its turn; `None` for a job without a place, such as a reader, which takes no element from anybody.
+/// For a job that has found no element: unlocks, and waits until some group may have one. Returns the groups that keep
+/// the job's turn; `None` for a job without a position, such as a reader, which takes no element from anybody.
 pub(crate) async fn await_elements(
     link: &Link,
     locks: &HeldLocks,

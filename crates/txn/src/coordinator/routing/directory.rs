@@ -1,5 +1,5 @@
 //! Finds the slots of a job that has no keys. They follow from records that all groups have, such as a table's schema,
-//! and a node keeps copies of those. A copy that is out of date costs a redirect, and is then fetched again.
+//! and a node caches those. A stale copy costs a redirect, and is then fetched again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,11 +17,12 @@ use crate::model::names::Name;
 use crate::model::step::{Given, Step};
 use crate::tx::Tx;
 
-/// It begins anew above this size.
+/// The cache is emptied when it exceeds this size.
 const BYTES_MAX: usize = 16 << 20;
-/// Planning holds up the node. A job that takes longer than about so many milliseconds goes without a plan.
+/// Planning blocks the node. After this many pauses, about a millisecond apart, the job goes without a plan.
 const PAUSES_MAX: usize = 50;
 
+/// A node's cache of the shared records that plans need.
 pub(crate) struct Directory {
     tx: Rc<Tx>,
     copies: RefCell<Copies>,
@@ -41,7 +42,7 @@ impl Directory {
         }
     }
 
-    /// The error is the name of a record that it lacks.
+    /// Runs the language's planner on the cached records. The error is the name of a record that is not cached.
     pub(crate) fn plan(&self, language: &Rc<dyn DynLanguage>, job: &Job) -> Result<AccessPlan, Name> {
         self.tx.state().write_set = Default::default();
         let mut planning = language.clone().plan(self.tx.clone(), job.clone());
@@ -72,7 +73,7 @@ impl Directory {
         copies.records.insert(name, record);
     }
 
-    /// Drops the copies that this plan has come from.
+    /// Drops the cached records that this plan was made from.
     pub(crate) fn forget(&self, plan: &AccessPlan) {
         let copies = &mut *self.copies.borrow_mut();
         plan.names.iter().for_each(|name| drop(copies.records.remove(name)));

@@ -13,12 +13,12 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::locks::{GroupNumber, LockMode};
 use crate::protocol::requests::Reads;
 
-/// After so many redirects a job locks the whole bucket: it finds ever new keys.
+/// After this many redirects a job locks the whole bucket, because it keeps finding new keys.
 const MISSES_MAX: usize = 3;
 
 #[derive(Debug)]
 pub struct Map {
-    /// Each with its first slot, in order. The first has slot 0.
+    /// Each group with its first slot, in order. The first group has slot 0.
     groups: Vec<MappedGroup>,
     /// Some group is being split.
     pub(crate) is_changing: bool,
@@ -37,18 +37,18 @@ pub struct Needs {
     slots: Vec<u16>,
     ranges: Vec<SlotRange>,
     of_bucket: Option<Need>,
-    /// It has found that it must write, such as to delete an expired key.
+    /// The job has found that it must write, such as to delete an expired key.
     pub(crate) writes: bool,
 }
 
 /// How a job is to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// As in a whole bucket.
+    /// As a plain job at this group's leader, as in an unsplit bucket.
     Group(GroupNumber),
-    /// The same in any group that serves: the job names no slot.
+    /// As a plain job in any group that serves: the job names no slot.
     Anywhere,
-    /// In [`Routine::transaction`](crate::coordinator::task::Routine::transaction).
+    /// In [`CoordinatorTask::transaction`](crate::groups::CoordinatorTask::transaction).
     Transaction,
 }
 
@@ -57,7 +57,7 @@ pub enum Route {
 pub struct GroupJob {
     pub group: GroupNumber,
     pub job: Job,
-    /// The place of each in the pipeline.
+    /// The index of each operation in the pipeline.
     pub places: Vec<usize>,
 }
 
@@ -88,7 +88,7 @@ impl Map {
         groups.find(|group| is_up(*group)).unwrap_or(self.groups[0].number)
     }
 
-    /// In the order of their slots.
+    /// Each group with its slots, in the order of the slots.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (GroupNumber, SlotRange)> {
         let ends = self.groups.iter().skip(1).map(|next| next.first_slot).chain([SLOTS]);
         (self.groups.iter().zip(ends)).map(|(group, end)| {
@@ -97,7 +97,7 @@ impl Map {
         })
     }
 
-    /// The groups that have some of these slots, in order.
+    /// Divides a set of slots among the groups that own them, in order.
     pub(crate) fn share_out(&self, slots: &SlotSet) -> Vec<(GroupNumber, SlotSet)> {
         let bounds = slots.bounds();
         let near = (self.ranges().skip_while(|(_, range)| range.end <= bounds.first))
@@ -136,8 +136,8 @@ impl Map {
         parts.into_iter().zip(jobs).map(part).collect()
     }
 
-    /// Cuts a pipeline where its group changes, and says how what is left is to run. The client's connection submits
-    /// the rest when this is answered, so a pipeline takes effect in order.
+    /// Cuts a pipeline before the first operation for another group, and says how the part before the cut is to run.
+    /// The client's connection submits the rest when that part is answered, so a pipeline takes effect in order.
     pub fn route(&self, languages: &Languages, job: &mut Job, needs: &Needs) -> Route {
         let language = languages.find(job.language());
         let plan = match language.filter(|language| language.plans() && self.groups.len() > 1) {
@@ -178,7 +178,7 @@ impl Map {
 }
 
 impl Needs {
-    /// False if that was known, so that the map must be out of date.
+    /// Adds what a redirect has asked for. False if that was already known, so that the map must be out of date.
     pub fn add(&mut self, need: Need) -> bool {
         match need {
             Need::Slot(slot) if self.slots.contains(&slot) => return false,
@@ -196,7 +196,7 @@ impl Needs {
         self.slots.iter().all(|slot| plan.slots.contains(slot))
     }
 
-    /// What a transaction locks that reads these keys, and plans on these slots.
+    /// The slots that a transaction must lock, and the mode: those of its keys, its plan and its earlier redirects.
     pub(crate) fn locks(&self, job: &Job, reads: &Reads, planned: &[u16]) -> (SlotSet, LockMode) {
         let mode = match self.of_bucket {
             _ if job.may_write() || self.writes => LockMode::Exclusive,

@@ -1,5 +1,4 @@
-//! Drives a split that the cluster has ordered, and finds the slot at which to order one. Either can be begun again at
-//! any time, at any node.
+//! Copies the slots of a split from the parent to the child, piece by piece, and then hands them over.
 
 use crate::coordinator::commit::Coordinator;
 use crate::coordinator::task::{Link, Report};
@@ -12,11 +11,13 @@ use crate::protocol::locks::{GroupNumber, LockHandle, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::HeldLocks;
 
-/// The slots are locked once so few written records are left to copy.
+/// The slots are locked once no more than this many rewritten records are left to copy.
 const BACKLOG_MAX: u64 = 500;
-/// Or after so many pieces of them, if the writers are as fast as the copy.
+/// The slots are locked after this many pieces of rewritten records in any case: the writers may be as fast as the
+/// copy.
 const ROUNDS_MAX: u64 = 100;
-/// For the pace, each record counts as so many bytes more than it has: small ones cost processor time by their number.
+/// For pacing, each record counts as this many bytes more than it has: small records cost processor time by their
+/// number.
 const RECORD_COST_BYTES: u64 = 128;
 const LOCK_ATTEMPTS_MAX: usize = 20;
 
@@ -28,7 +29,7 @@ pub(crate) enum Child {
 }
 
 impl Child {
-    /// From the child's reply to a request to serve.
+    /// Reads the child's reply to a request to serve.
     pub(crate) fn of(reply: &Reply) -> Option<Self> {
         match reply {
             Reply::Done => Some(Self::Serves),
@@ -38,7 +39,7 @@ impl Child {
     }
 }
 
-/// One attempt; `None` if it has failed.
+/// Makes one attempt at a split; `None` if it has failed.
 pub(crate) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<Child> {
     let activation = match link.call(parent, &Request::Begin(first)).await? {
         Reply::Lost => return Some(Child::LacksSlots),
@@ -91,12 +92,12 @@ struct SplitCopier<'a> {
     child: GroupNumber,
     attempt: u64,
     pieces: u64,
-    /// How many the child has.
+    /// How many keys the child has so far.
     keys: u64,
 }
 
 impl SplitCopier<'_> {
-    /// Answers the request that activates the child.
+    /// Copies all records and hands the slots over. Returns the request that activates the child.
     async fn run(mut self, slots: SlotRange) -> Option<Request> {
         while self.next_piece().await?.is_none() {}
         let mut coordinator = Coordinator::within(self.link.clone(), self.parent);
@@ -141,7 +142,8 @@ impl SplitCopier<'_> {
         activation_after(self.link.call(self.parent, &request).await?)
     }
 
-    /// Answers its [backlog](crate::protocol::split::Piece::backlog).
+    /// Copies one piece, and returns its [backlog](crate::protocol::split::Piece::backlog). The outer `None` means
+    /// failure.
     async fn next_piece(&mut self) -> Option<Option<u64>> {
         self.pieces += 1;
         let (attempt, number) = (self.attempt, self.pieces);
@@ -157,7 +159,7 @@ impl SplitCopier<'_> {
             };
             self.keys = keys;
         }
-        // Once all was read, the copy races the writers, and then holds their lock.
+        // Only the first pass is paced. After it the copy races the writers, and then blocks them with its lock.
         if backlog.is_none() {
             self.link.keep_pace(bytes).await;
         }

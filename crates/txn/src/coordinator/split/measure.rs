@@ -11,9 +11,10 @@ use crate::model::slots::SlotRange;
 use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
 
-/// Each half of an automatic split has at least this share of the bytes.
+/// Each half of an automatic split has at least one part in this many of the bytes.
 const HALF_SHARE_MIN: u64 = 10;
-/// In a bucket with a size, a half's share of the bytes exceeds its share of the slots by so much at most.
+/// In a bucket with a size limit, a half's share of the bytes exceeds its share of the slots by at most this many
+/// percent.
 const UNEVEN_PERCENT_MAX: u128 = 10;
 
 impl CoordinatorTask {
@@ -52,8 +53,8 @@ impl CoordinatorTask {
     }
 }
 
-/// False if one half would have far more of the bytes than of the slots. Its share of a size would make it evict keys
-/// that the bucket has room for.
+/// False if one half would have a far larger share of the bytes than of the slots. The size limit is divided by slots,
+/// so that half would evict keys that the bucket has room for.
 fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
     let (all, below) = (
         sizes.values().sum::<u64>(),
@@ -67,7 +68,7 @@ fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
     fits((below, lower)) && fits((all - below, slots.len().saturating_sub(lower)))
 }
 
-/// The slot from which on the bytes are nearest to half.
+/// The slot that divides the bytes most evenly. `None` if even then one half would be too small.
 fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
     let (total, mut below) = (sizes.values().sum::<u64>(), 0);
     let smaller_half = |(&slot, &bytes): (&u16, &u64)| {

@@ -8,9 +8,9 @@ use crate::protocol::locks::GroupNumber;
 use crate::protocol::requests::{Reply, Request};
 use crate::protocol::split::Offer;
 
-/// Repeats a split that a rescue has lost, from the nearest group below that has the slots or keeps a copy of them. If
-/// none does, the child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest
-/// goes first. `None` if this attempt has failed.
+/// Repeats a split that a rescue has lost, from the nearest lower group that owns the slots or retains a copy of them.
+/// If none does, the child continues with the records that it has. A group that lacks its own slots answers `Busy`, so
+/// the lowest goes first. `None` if this attempt has failed.
 pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
     let (map, has_split_recovery) = (link.map(), link.state().context.has_split_recovery);
     let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
@@ -35,7 +35,7 @@ pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option
     };
     match resume(link, child, offer.clone(), false).await? {
         Child::Serves => Some(()),
-        // It has nothing, and begins empty.
+        // The child has no records left, and begins empty.
         Child::LacksSlots => take_offer(link, parent, child, offer).await,
     }
 }

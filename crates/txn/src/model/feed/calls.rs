@@ -15,21 +15,22 @@ use crate::model::root::Root;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
-    /// Turns the bucket's topic on, or renews it: it goes on for so long, and keeps its records for so long. With 0 it
+    /// Turns the bucket's topic on, or renews it: for `kept_ms` it stays on, and retains each record. With 0 the topic
     /// stays as it is. Answers a [`Mark`].
     Mark { kept_ms: u64 },
-    /// Answers [`Records`] of the bucket's topic. Its call may wait for some.
+    /// Answers [`Records`] of the bucket's topic. The call may wait until there are some.
     Read(Position),
     /// Answers a [`Page`] of the bucket's records from this name on, without answers and feed.
     Page(Name),
-    /// Writes into a bucket that is being restored, unless a later `stage` has. The writes are as `put_write` has them.
+    /// Writes into a bucket that is being restored, unless a later `stage` has been loaded. The writes are encoded by
+    /// [`put_write`].
     Load { stage: u64, writes: Bytes },
-    /// Ends the restore: the bucket goes on from this mark, with revisions above the mark's and this one.
+    /// Ends the restore. The bucket continues from `mark`, with revisions above both the mark's and `revision`.
     Finish { stage: u64, mark: Mark, revision: u64 },
-    /// Only for a split bucket: keeps the feed as `Mark` does, but locks nothing. Answers an [`Opening`].
+    /// Only for a split bucket: turns the feed on or renews it as `Mark` does, but takes no locks. Answers an
+    /// [`Opening`].
     Open { kept_ms: u64 },
-    /// Only for a split bucket, and a revision that an opening's checkpoint does not hold for. Answers the
-    /// [`Checkpoint`] that does.
+    /// Only for a split bucket: answers the [`Checkpoint`] for a revision that is too old for the opening's checkpoint.
     Rewind(u64),
     /// Only for a split bucket, whose groups ask for it: makes a checkpoint if one is due. Answers nothing.
     Checkpoint,
@@ -38,8 +39,8 @@ pub enum Call {
 /// Where a watch of a split bucket must begin. Each group counts its own revisions, so a change may follow a read and
 /// still have a lower revision than the one that the read has shown.
 ///
-/// All changes up to `start` were made before any group reached `since`. That stays true for ever, and the default is
-/// true of every bucket.
+/// All changes up to `start` were made before any group reached `since`. That stays true for ever, and the default
+/// value is true of every bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     pub since: u64,
@@ -54,7 +55,7 @@ pub struct Opening {
     pub checkpoint: Checkpoint,
 }
 
-/// A moment of a bucket. All that was acknowledged before it has a revision up to its own.
+/// A point in a bucket's history. Every write that was acknowledged before it has a revision up to the mark's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
     pub revision: u64,
@@ -68,11 +69,11 @@ pub struct Mark {
 /// Why a call was not done. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The feed has all changes only after this revision.
+    /// The feed is complete only after the revision `floor`.
     TooOld {
         floor: u64,
     },
-    /// The bucket has come only to this revision.
+    /// The bucket has reached only the revision `last`.
     TooNew {
         last: u64,
     },
@@ -159,7 +160,7 @@ fn take_position(reader: &mut Reader<'_>) -> Option<Position> {
     })
 }
 
-/// Replies begin with 0, and then have what `read` takes; or they are a refusal.
+/// Decodes the replies to a call: either 0 followed by what `read` decodes, or a refusal.
 fn answer<T>(replies: &Replies, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, Refusal> {
     let mut reader = Reader::new(&replies.0);
     match reader.byte() {
@@ -176,7 +177,7 @@ fn answer<T>(replies: &Replies, read: impl FnOnce(&mut Reader<'_>) -> Option<T>)
 }
 
 impl Refusal {
-    /// The refusal in the replies to any call.
+    /// Fails if the replies to a call, of any kind, are a refusal.
     pub fn check(replies: &Replies) -> Result<(), Self> {
         answer(replies, |_| Some(()))
     }
@@ -245,8 +246,8 @@ impl Checkpoint {
         answer(replies, Self::decode)
     }
 
-    /// Every change that follows an answer with this revision has a higher one than the result. `None` if the revision
-    /// needs an earlier checkpoint.
+    /// Where a watch must start so that it sees every change made after a read that returned `revision`. `None` if that
+    /// revision needs an earlier checkpoint.
     pub fn start_for(self, revision: u64) -> Option<u64> {
         (revision >= self.since).then_some(self.start.min(revision))
     }
@@ -264,7 +265,7 @@ impl Checkpoint {
 }
 
 impl Opening {
-    /// For a bucket with one group, where revisions are in the order of time.
+    /// The opening for a bucket with one group, whose revisions are in the order of time.
     pub fn at(revision: u64) -> Self {
         let checkpoint = Checkpoint {
             since: 0,

@@ -14,9 +14,9 @@ use crate::model::feed::records::Record;
 use crate::model::names::{self, Owner};
 use crate::model::page::Write;
 
-/// The next record has more writes of the entry.
+/// Flag: the next record has more writes of this entry.
 pub(crate) const CONTINUES: u8 = 1;
-/// The entry has deleted all keys of earlier generations.
+/// Flag: the entry has deleted all keys of earlier generations.
 pub(crate) const FLUSHES: u8 = 2;
 
 pub(crate) struct Entry {
@@ -53,17 +53,17 @@ impl Payload {
     }
 }
 
-/// Where in a split bucket a record of the feed has written.
+/// The slots of a split bucket that a feed record has written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// One for each write that has a slot.
     pub slots: Vec<u16>,
-    /// It has flushed the bucket, or changed what all groups share.
+    /// The record has flushed the bucket, or changed a record that all groups share.
     pub is_everywhere: bool,
 }
 
 impl Record {
-    /// `None` if it is damaged.
+    /// `None` if the payload is damaged.
     pub fn written(&self) -> Option<Written> {
         let mut written = Written::default();
         for entry in Payload::decode(&self.payload)?.entries {
@@ -80,7 +80,7 @@ impl Record {
     }
 }
 
-/// A payload of one entry, changed to say that the next record has more of it.
+/// Sets the flag `CONTINUES` in a payload that has one entry.
 pub(crate) fn continued(payload: &Bytes) -> Option<Bytes> {
     let root_bytes = Payload::decode(payload)?.root.len();
     let mut changed = payload.to_vec();
@@ -95,7 +95,7 @@ pub fn put_write(out: &mut Vec<u8>, name: &[u8], value: Option<&[u8]>) {
     out.extend_from_slice(value.unwrap_or_default());
 }
 
-/// What [`put_write`] wrote.
+/// Reads what [`put_write`] wrote.
 pub fn take_write(reader: &mut Reader<'_>) -> Option<Write> {
     let name = reader.bytes()?;
     Some(match reader.number()?.checked_sub(1) {
@@ -104,7 +104,7 @@ pub fn take_write(reader: &mut Reader<'_>) -> Option<Write> {
     })
 }
 
-/// Writes that stand one after another.
+/// Decodes a sequence of writes. `None` if it is malformed.
 pub fn writes_in(bytes: &Bytes) -> Option<Vec<Write>> {
     let mut reader = Reader::new(bytes);
     std::iter::from_fn(|| (!reader.is_empty()).then(|| take_write(&mut reader))).collect()

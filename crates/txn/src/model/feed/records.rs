@@ -8,21 +8,21 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 
 /// ```text
-/// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | group's time | calendar | payload
+/// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | group's time | wall clock | payload
 /// topic:   0 | 'G' | place 0 | topic (8)                               version | floor | swept | [when it was closed]
 /// ```
 const VERSION: u8 = 1;
-/// Wakes the readers. No [`Kind`](crate::Kind) has this number.
+/// The signal that wakes the feed's readers. Its first byte is the number of no [`Kind`](crate::Kind).
 pub(crate) const FEED_SIGNAL: Bytes = Bytes::from_static(&[0xfe]);
 /// How long the records of a language's topics are kept, in milliseconds.
 pub const TOPIC_KEPT_MS: u64 = 24 * 3_600_000;
-/// A page ends after so many bytes.
+/// A page of records ends once it has this many bytes.
 pub(crate) const PAGE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Topic(pub u64);
 
-/// A place in a topic. Clients see only revisions.
+/// A position in a topic. Clients see only its revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub revision: u64,
@@ -34,14 +34,14 @@ pub struct Position {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub position: Position,
-    /// The group's time of its job.
+    /// The group's time when the record's job ran.
     pub time_ms: u64,
-    /// The calendar of its job's leader.
+    /// The leader's wall-clock time when the record's job ran.
     pub wall_ms: u64,
     pub payload: Bytes,
 }
 
-/// The records from a position on. It may be empty before the topic ends.
+/// A page of a topic. It may be empty although more records follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Records {
     pub records: Vec<Record>,
@@ -50,14 +50,14 @@ pub struct Records {
     pub is_last: bool,
 }
 
-/// What is stored of a topic.
+/// The stored state of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicState {
     /// Records up to this revision may be missing.
     pub floor: u64,
     /// No record is left below this revision.
     pub(crate) swept: u64,
-    /// Since this time of the group it takes no records. It goes when they would all be old.
+    /// When the topic was closed, in the group's time. It takes no records since, and is deleted once all have expired.
     pub(crate) closed_ms: Option<u64>,
 }
 
@@ -79,14 +79,14 @@ impl Topic {
 }
 
 impl Position {
-    /// The bit of `part` that the records of a transaction of several groups have.
+    /// This bit of `part` is set in the records of a transaction over several groups.
     pub const OF_TRANSACTION: u32 = 1 << 31;
 
     pub fn is_of_transaction(self) -> bool {
         self.part & Self::OF_TRANSACTION != 0
     }
 
-    /// Where all begins that has a higher revision.
+    /// The first position with a higher revision than `revision`.
     pub fn after(revision: u64) -> Self {
         Self {
             revision: revision.saturating_add(1),
@@ -94,7 +94,7 @@ impl Position {
         }
     }
 
-    /// The lowest one above this.
+    /// The position directly after this one.
     pub fn next(self) -> Self {
         let part = self.part.saturating_add(1);
         Self { part, ..self }
@@ -107,7 +107,7 @@ impl Position {
 }
 
 impl Record {
-    /// Its name and value in a backup, which are those in the bucket.
+    /// The record's name and value, as stored both in the bucket and in a backup.
     pub fn stored(&self) -> (Name, Bytes) {
         let mut out = header(self.time_ms, self.wall_ms);
         out.extend_from_slice(&self.payload);

@@ -1,27 +1,27 @@
-//! The backlog of the expiry sweep. It is reckoned from what the sweep and the writers meet anyway, so it costs no read
-//! at any size. A new leader learns it anew.
+//! Estimates the backlog of the expiry sweep. The estimate uses only what the sweep and the writers read anyway, so it
+//! costs no read at any size. A new leader learns it anew.
 //!
-//! The sweep has one piece in each round of the leader, and a round may bring more garbage than a piece deletes. So
-//! while there is a backlog, writers earn the sweep further pieces.
+//! The sweep runs one piece in each round of the leader, and a round may create more garbage than a piece deletes. So
+//! while there is a backlog, writers earn *credit* for the sweep, which buys further pieces.
 
 use crate::model::limits::PIPELINE_WORK;
 use crate::model::root::Root;
 
-/// What the sweep works off within so many milliseconds is no backlog.
+/// A delay of less than this many milliseconds does not count as a backlog.
 const BEHIND_MS_MIN: u64 = 1_000;
-/// An index is taken to have at most so many times the records left that the sweep has met in it. Records that all
-/// came due at one moment say nothing of how many follow.
+/// The estimate for an index is at most this many times the records that the sweep has deleted from it. Records that
+/// all came due at the same time say nothing about how many follow.
 const EXTRAPOLATION_MAX: u64 = 16;
-/// Deleting a key is less than twice the work of writing it.
+/// The credit that a writer earns for each unit of its work. Deleting a key is less than twice the work of writing it.
 const CREDIT_PER_WORK: usize = 2;
-/// Less credit buys no piece.
+/// An extra piece runs only once there is this much credit.
 pub(crate) const CREDIT_MIN: usize = 1_000;
-/// A piece costs at least so much credit, also if it gets nowhere.
+/// A piece costs at least this much credit, even if it deletes nothing.
 const PIECE_WORK_MIN: usize = 100;
-/// Clients wait while credit is spent, so it stays at what the longest pipeline earns.
+/// Clients wait while credit is spent, so credit is capped at what the longest pipeline earns.
 const CREDIT_MAX: usize = CREDIT_PER_WORK * PIPELINE_WORK;
 
-/// What the expiry sweep of one group is behind with.
+/// How far the expiry sweep of one group is behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SweepBacklog {
     /// A rough number of expired, flushed and deleted keys, trimmed elements and old changes.
@@ -40,18 +40,18 @@ pub enum TimeIndex {
     OfLanguage,
 }
 
-/// The time since the sweep was last through with an index. All times are the group's.
+/// The period since the sweep last caught up with an index. All times are the group's.
 #[derive(Clone, Copy)]
 pub(crate) struct Behind {
     pub since_ms: u64,
-    /// When the oldest record that it had left then came due, and when the oldest one now did.
+    /// When the oldest unswept record came due: as of `since_ms`, and as of now (`due_ms`).
     pub first_due_ms: u64,
     pub due_ms: u64,
     pub swept: u64,
 }
 
 impl Behind {
-    /// The records that are left are taken to lie as densely in time as those that were swept.
+    /// Extrapolates: the remaining records are assumed to be as dense in time as those that were swept.
     pub(crate) fn backlog(self, now_ms: u64) -> SweepBacklog {
         let lag_ms = now_ms.saturating_sub(self.due_ms);
         if lag_ms.min(now_ms.saturating_sub(self.since_ms)) < BEHIND_MS_MIN {
@@ -66,25 +66,26 @@ impl Behind {
     }
 }
 
-/// No abort takes a change of it back. Each count starts over when the sweep is through.
+/// The counts from which the backlog is estimated. An abort does not roll them back. Each count starts over when the
+/// sweep has caught up.
 #[derive(Default)]
 pub(crate) struct Backlog {
     /// When the last piece began.
     pub now_ms: u64,
-    /// In a split bucket, whose notes have no numbers: how many wait.
+    /// How many notes wait in a split bucket. Its notes are not numbered, so the root can't tell.
     pub notes: u64,
     pub trimmed_elements: u64,
     pub flushed_keys: u64,
-    /// Since when each piece has left notes or a flushed generation.
+    /// Since when every piece has ended with notes or a flushed generation still to sweep.
     orphans_since_ms: Option<u64>,
-    /// By [`TimeIndex`].
+    /// Indexed by [`TimeIndex`]; `None` where the sweep has caught up.
     pub indexes: [Option<Behind>; 3],
-    /// The work that the sweep may do beyond its turns.
+    /// The work that the sweep may do in addition to its one piece in each round.
     pub credit: usize,
 }
 
 impl Backlog {
-    /// A piece has followed the notes.
+    /// Records whether notes or flushed generations are left after a piece of the sweep.
     pub(crate) fn on_orphans(&mut self, has_notes: bool, has_flushes: bool) {
         if !has_notes {
             (self.notes, self.trimmed_elements) = (0, 0);
@@ -96,12 +97,12 @@ impl Backlog {
         self.orphans_since_ms = (has_notes || has_flushes).then_some(since_ms);
     }
 
-    /// A job that may write has done so much work.
+    /// Adds the credit that a job which may write has earned with its work.
     pub(crate) fn on_writer(&mut self, work: usize) {
         self.credit = CREDIT_MAX.min(self.credit + work.saturating_mul(CREDIT_PER_WORK).min(CREDIT_MAX));
     }
 
-    /// A piece has done so much work.
+    /// Charges the work of a piece to the credit. Without a backlog, no credit is saved up.
     pub(crate) fn on_piece(&mut self, work: usize, root: &Root) {
         let left = self.credit.saturating_sub(work.max(PIECE_WORK_MIN));
         self.credit = if self.estimate(root).records > 0 { left } else { 0 };

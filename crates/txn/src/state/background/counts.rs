@@ -3,13 +3,13 @@
 use crate::model::names::Name;
 use crate::model::root::Root;
 
-/// The first count of a bucket, which has come up to this name.
+/// The progress of a bucket's first count: `bytes` is the size of the records below `from`.
 pub(crate) struct SizeCount {
     pub from: Name,
     pub bytes: u64,
 }
 
-/// The keys that expire, as they were counted last.
+/// The last count of the keys that have a ttl.
 #[derive(Clone, Copy)]
 pub(crate) struct ExpiringKeys {
     pub root: Root,

@@ -7,7 +7,7 @@ use crate::model::names::Name;
 /// What a leader remembers for eviction.
 #[derive(Default)]
 pub(crate) struct KeyUses {
-    /// By the key's hash. Once `recent` is full or old, it replaces `older`.
+    /// Indexed by the key's hash. Once `recent` is full or old, it replaces `older`.
     pub recent: BTreeMap<u64, Use>,
     pub older: BTreeMap<u64, Use>,
     pub replaced_at: u64,
@@ -18,7 +18,7 @@ pub(crate) struct KeyUses {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Use {
     pub count: u64,
-    /// The bucket's revision at the last one.
+    /// The bucket's revision at the last use.
     pub revision: u64,
 }
 

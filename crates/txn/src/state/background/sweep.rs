@@ -5,13 +5,13 @@ use bytes::Bytes;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::Name;
 
-/// Each key costs a read, and clients wait meanwhile.
+/// How many expired keys a piece deletes. Each costs a read, and clients wait meanwhile.
 pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
 #[derive(Clone, Default)]
 pub(crate) struct SweepCursors {
-    /// The index of expiries has nothing below this time and key.
+    /// The expiry index has no entry below this.
     pub expiries_from: ExpiryCursor,
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
     pub expiries_added: u32,

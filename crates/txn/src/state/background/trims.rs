@@ -4,25 +4,25 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::model::names::Name;
 
-/// The work of a piece while few clients write. They wait meanwhile.
+/// The work that a piece spends on trims while few clients write. Clients wait meanwhile.
 pub(crate) const PIECE_WORK_MIN: usize = 2_000;
-/// The work of a piece under any load. What it writes stays well within the limit of a job.
+/// The most work that a piece spends on trims under any load. What it writes stays well within the limit of a job.
 const PIECE_WORK_MAX: usize = 20_000;
 /// The most corrupt records that a leader remembers. One that it forgets costs another abort.
 const CORRUPT_MAX: usize = 1_024;
 /// The most notes of deleted keys that eviction can follow ahead of their turn.
 const LATEST_NOTES_MAX: usize = 32;
 
-/// What a leader remembers of trims. No abort takes it back.
+/// What a leader remembers of trims. An abort does not roll it back.
 #[derive(Default)]
 pub(crate) struct Trims {
-    /// Of the jobs that have written since the last piece.
+    /// The work of the jobs that have written since the last piece.
     pub writers_work: usize,
-    /// By id: how many attempts in a row have not come to their end.
+    /// For each id: how many attempts in a row were aborted.
     pub aborts: BTreeMap<u64, u8>,
-    /// The last attempt has not come to its end.
+    /// The last attempt was aborted, or is still running.
     pub was_aborted: bool,
-    /// The records at which the store has failed an attempt, and always will.
+    /// The corrupt records that have aborted an attempt, and would abort every other.
     pub corrupt: BTreeSet<Name>,
     /// The names of the latest notes of deleted keys, which may wait behind those of trims. Some may be gone.
     pub latest_notes: VecDeque<Name>,
@@ -36,7 +36,8 @@ impl Trims {
         self.latest_notes.push_back(name.clone());
     }
 
-    /// The running job is aborted at a corrupt record. The next attempt may pass over that, so the abort is forgiven.
+    /// Reports that the running job is aborted at a corrupt record. The next attempt can skip that record, so this
+    /// abort does not count towards the limit.
     pub(crate) fn on_corrupt(&mut self, name: Name) {
         if self.corrupt.len() == CORRUPT_MAX {
             self.corrupt.clear();
@@ -49,7 +50,7 @@ impl Trims {
     /// How much work the next piece may do. It grows with that of the writers, to keep up with them.
     pub(crate) fn take_work(&mut self) -> usize {
         let writers_work = std::mem::take(&mut self.writers_work);
-        // On a slow disk, the last piece may have met the deadline of a job.
+        // On a slow disk, the last piece may have run into the deadline of a job, so try a much smaller one.
         if std::mem::take(&mut self.was_aborted) {
             return PIECE_WORK_MIN / 10;
         }

@@ -1,7 +1,9 @@
-//! Claims keep the order of blocked clients while one of them is out of its group's queue: a lock holds it up, or its
-//! coordinator is locking other groups. Clients that have blocked later can't take from a claimed key meanwhile.
+//! Claims keep blocked clients, such as those of `BLPOP`, in order. A client leaves its group's queue while a lock
+//! holds it up, or while its coordinator locks other groups. Meanwhile it *claims* its keys, so that clients who
+//! blocked later can't take elements from them.
 //!
-//! Nobody else minds a claim, and no outcome depends on one. Claims live in the leader's memory.
+//! Claims only provide fairness: other jobs ignore them, and no outcome depends on one. They live in the leader's
+//! memory.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +27,8 @@ pub(crate) struct Claims {
 }
 
 impl Claims {
-    /// The keys in these slots that are claimed by clients who go before this one. They must be earlier by their
-    /// ranks too, or two clients could wait for each other.
+    /// The keys in `slots` that earlier clients have claimed, each with its slot. A claimant must be earlier by both
+    /// arrival and rank, or two clients could wait for each other.
     pub(crate) fn ahead_of(&self, slots: &SlotSet, since_us: i64, rank: Rank) -> Vec<(u16, Bytes)> {
         let is_ahead = |claim: &Claim| claim.asker.since_us < since_us && claim.rank < rank;
         let mut keys = Vec::new();
@@ -38,7 +40,7 @@ impl Claims {
         keys
     }
 
-    /// Answers the slots of the claims that it has removed.
+    /// Removes the claims for which `is_over` holds, and returns their slots.
     pub(crate) fn remove(&mut self, is_over: impl Fn(&Claim) -> bool) -> Vec<u16> {
         let mut slots = Vec::new();
         self.by_key.retain(|(slot, _), claims| {

@@ -1,5 +1,5 @@
-//! The locks of one group, in its leader's memory. A request gets all its slots or none. The oldest transaction
-//! goes first, also if it has had to begin again, so none starves.
+//! The lock table of one group, in its leader's memory. A request gets all its slots or none. The oldest transaction
+//! goes first, even if it has had to begin again, so none starves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,26 +9,27 @@ use crate::model::slots::{SLOTS, SlotRange, SlotSet};
 use crate::protocol::locks::{GroupNumber, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockMode, LockRequest, TxnId};
 use crate::state::group::claims::{Claim, Claims};
 
-/// In `Locks::holders`.
+/// The value in `LockTable::holders` for a slot that is locked exclusively.
 const WRITER: u16 = u16::MAX;
-/// More requests are refused. Each is compared with all that wait.
+/// The most locks and waiting requests in a group; more are refused. Each request is compared with all that wait.
 const LOCKS_MAX: usize = 4_096;
 
 pub(crate) struct Lock {
-    /// Drawn at random: a leader that mends damage loses its memory, but not its term.
+    /// Identifies this grant. It is random and not derived from the term, because a leader that repairs damage loses
+    /// its memory within a term.
     pub ticket: u64,
-    /// Of the request that got the ticket.
+    /// The round of the request that got the ticket.
     pub round: u32,
     pub mode: LockMode,
     pub slots: SlotSet,
-    /// The group's revision at the grant. The transaction's will be higher.
+    /// The group's revision at the grant. The transaction's revision will be higher.
     pub floor: u64,
-    /// When its coordinator was last heard, or was last asked after.
+    /// When the coordinator was last heard from, or the primary participant was last asked for the outcome.
     pub heard_ms: u64,
-    /// The group that decides, and the entry of the ledger.
+    /// Set once the transaction is prepared. The lock does not expire then.
     pub prepared: Option<Prepared>,
     pub arrival: u64,
-    /// Its coordinator's. It does not matter once the lock is prepared.
+    /// The coordinator's node. It does not matter once the transaction is prepared.
     pub node: u32,
 }
 
@@ -61,25 +62,26 @@ pub(crate) struct LockTable {
     /// The nodes whose connections have broken since the last sweep.
     pub lost_nodes: BTreeSet<u32>,
     arrivals: u64,
-    /// By slot: how many share it, or `WRITER`. Empty until the first lock.
+    /// For each slot: how many readers share its lock, or `WRITER`. Empty until the first lock.
     holders: Vec<u16>,
     /// The slots for whose signals some job waits.
     awaited: BTreeSet<u16>,
-    /// The leader is about to hand over, so it grants no [wide](is_wide) lock.
+    /// The leader is about to transfer its leadership, so it grants no [wide](is_wide) lock.
     pub is_draining: bool,
 }
 
-/// At a group: a transaction that waits for its turn.
+/// A transaction that has given its lock back, and waits for an element in this group.
 pub(crate) struct Waiter {
-    /// Of the lock that it has given back.
+    /// The ticket of the lock that it has given back.
     pub ticket: u64,
     pub wanted: LockRequest,
-    /// By then its call has ended.
+    /// The waiter is dropped after this time, by which its call has ended.
     pub until_ms: u64,
 }
 
-/// Locks end with their leader's term. A transaction with a wide one has to queue for many slots again then, mostly in
-/// all groups, and would never get through while one leader after another hands over.
+/// True for a lock on a range of slots. Locks end with their leader's term. A transaction with a wide lock then has to
+/// queue again for many slots, mostly in all groups, and would never get through while one leader after another steps
+/// down.
 fn is_wide(mode: LockMode, slots: &SlotSet) -> bool {
     mode != LockMode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
 }
@@ -89,12 +91,12 @@ impl LockTable {
         self.held.len() + self.waiting.len()
     }
 
-    /// A prepared lock does not count: the next leader takes it over.
+    /// True if a wide lock is held. A prepared lock does not count: the next leader takes it over.
     pub(crate) fn holds_wide(&self) -> bool {
         (self.held.values()).any(|lock| lock.prepared.is_none() && is_wide(lock.mode, &lock.slots))
     }
 
-    /// True if a lock keeps others from using the slot so.
+    /// True if a held lock conflicts with using the slot in this mode.
     #[inline]
     pub(crate) fn bars(&self, slot: u16, mode: LockMode) -> bool {
         let holders = self.holders.get(usize::from(slot)).copied().unwrap_or(0);
@@ -107,7 +109,8 @@ impl LockTable {
         slots.find(|slot| self.bars(*slot, LockMode::Shared)).unwrap_or(end)
     }
 
-    /// A slot that the request must wait for. It keeps its place until it is granted or withdrawn.
+    /// Returns a slot that the request must wait for, or `None` if it can be granted. A request that waits keeps its
+    /// position in the queue until it is granted or withdrawn.
     pub(crate) fn request(&mut self, wanted: &LockRequest, node: u32, now_ms: u64) -> Option<u16> {
         let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
         let index = self.waiting.iter().position(|waiting| waiting.txn == txn);
@@ -161,7 +164,7 @@ impl LockTable {
         self.held.insert(txn, lock);
     }
 
-    /// Ends a transaction's lock or request, and adds the signals of those who may go on.
+    /// Ends a transaction's lock or request, and adds the signals that wake the jobs which waited for it.
     pub(crate) fn release(&mut self, txn: TxnId, signals: &mut Vec<Bytes>) {
         self.waiters.remove(&txn);
         if let Some(lock) = self.held.remove(&txn) {
@@ -179,7 +182,7 @@ impl LockTable {
         }
     }
 
-    /// Ends some claims, and adds the signals of those who may go on.
+    /// Ends the claims for which `is_over` holds, and adds the signals that wake the jobs which waited for them.
     pub(crate) fn end_claims(&mut self, is_over: impl Fn(&Claim) -> bool, signals: &mut Vec<Bytes>) {
         let slots = self.claims.remove(is_over);
         if !slots.is_empty() {
@@ -187,19 +190,20 @@ impl LockTable {
         }
     }
 
-    /// The requests whose callers have long given up, or are lost.
+    /// The waiting requests whose coordinators have long given up, or are disconnected.
     pub(crate) fn abandoned(&self, now_ms: u64) -> impl Iterator<Item = TxnId> {
         let is_over = move |waiting: &&Waiting| waiting.until_ms < now_ms || self.lost_nodes.contains(&waiting.node);
         self.waiting.iter().filter(is_over).map(|waiting| waiting.txn)
     }
 
-    /// The signal that a slot may be free. No [`Kind`](crate::Kind) has its first byte.
+    /// Returns the signal that is sent when this slot may have become free. Its first byte is the number of no
+    /// [`Kind`](crate::Kind).
     pub(crate) fn signal_of(&mut self, slot: u16) -> Bytes {
         self.awaited.insert(slot);
         signal(slot)
     }
 
-    /// No transaction that holds a lock will have a revision up to this one.
+    /// Every transaction that holds an exclusive lock will have a revision above the returned one.
     pub(crate) fn floor(&self) -> u64 {
         let writers = self.held.values().filter(|lock| lock.mode == LockMode::Exclusive);
         writers.map(|lock| lock.floor).min().unwrap_or(u64::MAX)

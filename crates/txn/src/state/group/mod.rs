@@ -1,5 +1,4 @@
-//! What the leader of a split bucket's group knows beside the root: its slots, locks and ledger. The group's own record
-//! says which slots it has. The cluster's map follows that, and overrules it only after a rescue has lost entries.
+//! What the leader of a split bucket's group keeps in memory: its slots, its locks and its prepared transactions.
 
 pub(crate) mod claims;
 pub(crate) mod locks;
@@ -23,29 +22,29 @@ pub(crate) struct Group {
     pub locks: LockTable,
     pub prepared_txns: PreparedTransactions,
     pub recovery_actions: Vec<RecoveryAction>,
-    /// See [`Tx::set_behind`].
+    /// See [`Tx::set_behind`](crate::Tx::set_behind).
     pub is_behind: bool,
-    /// See [`Database::set_replicated`](crate::database::Database::set_replicated).
+    /// See [`Database::set_replicated`](crate::Database::set_replicated).
     pub is_replicated: bool,
-    /// The slots that it copies to a new group.
+    /// The copy of slots to a new group, while a split is under way.
     pub copy: Option<OutgoingCopy>,
     pub rebuild: Rebuild,
     pub lowest_timed_key: Option<Name>,
-    /// No leftover lies below this name.
+    /// The sweep has deleted the orphaned range up to this name.
     pub orphaned_from: Name,
-    /// While it has leftovers: their size, if this leader knows it.
+    /// The size of the orphaned range, if there is one and this leader knows its size.
     pub orphaned_range: Option<OrphanedRange>,
 }
 
-/// The size of the records that are yet to be deleted, of slots that have left.
+/// The size of an *orphaned range*: records that are yet to be deleted, of slots that have moved to another group.
 #[derive(Clone, Copy)]
 pub(crate) struct OrphanedRange {
     pub bytes: u64,
-    /// How many flushes the group has had. After the next one the records count no longer.
+    /// The group's count of flushes when the size was taken. After the next flush the records no longer count.
     pub flushes: u64,
 }
 
-/// How far a restored group has come with its records. A new leader begins at the start.
+/// How far a restored group has come in rebuilding its key count and its expiry index. A new leader starts over.
 #[derive(Clone, Default)]
 pub(crate) struct Rebuild {
     pub from: Name,
@@ -58,24 +57,24 @@ impl Group {
         self.stored.slots
     }
 
-    /// Gives up the slots from `end` on, and keeps no copy of them.
+    /// Gives up the slots from `end` on, and retains no copy of them.
     pub(crate) fn narrow(&mut self, end: u16) {
         (self.stored.slots.end, self.copy) = (end, None);
         self.begin_deleting(None);
     }
 
-    /// The sweep is to go through all records, and delete those of slots that the group neither has nor keeps.
+    /// Has the sweep scan all records, and delete those of slots that the group neither owns nor retains.
     pub(crate) fn begin_deleting(&mut self, orphaned_range: Option<OrphanedRange>) {
         self.orphaned_range = orphaned_range;
         (self.stored.has_orphaned_range, self.orphaned_from) = (true, Name::new());
     }
 
-    /// True if it is its bucket's only group, and no transaction or split has a lock there.
+    /// True if this is its bucket's only group, and no transaction or split has a lock here.
     pub(crate) fn is_alone(&self) -> bool {
         self.slots() == SlotRange::ALL && self.locks.len() == 0
     }
 
-    /// True if a writer may have locked all its slots.
+    /// True if a writer may have locked all of the group's slots. Only the first and the last are checked.
     pub(crate) fn is_all_locked(&self) -> bool {
         let ends = [self.slots().first, self.slots().end.saturating_sub(1)];
         ends.iter().all(|slot| self.locks.bars(*slot, LockMode::Shared))

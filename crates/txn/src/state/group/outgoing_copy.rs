@@ -12,9 +12,9 @@ use crate::protocol::split::Piece;
 
 /// The most records of one page of a piece. Clients wait while it is read, and while the child's members store it.
 pub(crate) const PAGE_RECORDS: u32 = 500;
-/// Longer records than this make a page shorter; see [`Moment::background_records_max`].
+/// Records that are longer than this make a page shorter; see [`JobContext::background_records_max`].
 const RECORD_BYTES: usize = 1 << 10;
-/// The most records of a piece that are read for the first time, and the most that were written after their copy.
+/// The most records of a piece that are copied for the first time.
 const NEW_MAX: usize = 8_000;
 
 pub(crate) struct OutgoingCopy {
@@ -23,21 +23,22 @@ pub(crate) struct OutgoingCopy {
     pub flushes: u64,
     /// The records from this name on are yet to be read.
     pub next: Option<Name>,
+    /// The records below `next` that were written after they had been copied.
     pub written: BTreeSet<Name>,
-    /// The writes to its slots since the last piece, also those ahead of `next`.
+    /// How often the copied slots were written since the last piece, ahead of `next` or behind it.
     pub recent_writes: usize,
     /// The size of the records below `next`.
     pub bytes: u64,
     pub progress: CopyProgress,
-    /// The last piece and its number, for a call that is repeated.
+    /// The number of the last piece, and that piece, for a call that is repeated.
     pub last_number: u64,
     pub last_piece: Piece,
 }
 
 impl OutgoingCopy {
-    /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
-    /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
-    /// of a fixed size.
+    /// How many records the next piece reads: one page that is short enough for waiting clients, and one more for each
+    /// half page of writes since the last piece. Each call queues behind those of the clients, so enough writers would
+    /// outrun pieces of a fixed size.
     pub(crate) fn take_records_wanted(&mut self, context: &JobContext) -> usize {
         let last = &self.last_piece.writes;
         let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
@@ -49,7 +50,8 @@ impl OutgoingCopy {
         NEW_MAX.min(pages * page)
     }
 
-    /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
+    /// True if the child has all records. Cached scripts are exempt, because they arrive in spite of the split's lock:
+    /// the child has the cache as of the last piece, and fetches the rest on demand.
     pub(crate) fn is_complete(&self) -> bool {
         let is_spared = |name: &Name| self.last_piece.backlog == Some(0) && script_records::is_cached(name);
         self.next.is_none() && self.written.iter().all(is_spared)

@@ -1,6 +1,6 @@
-//! The ledger: a group's records of the transactions that are under way. A group keeps what it has prepared until it
-//! learns the outcome, and a home keeps a decision until all groups have applied it. Names are used again, so that a
-//! new leader has few tombstones to pass.
+//! A group's records of the two-phase commits that are under way. A participant keeps what it has prepared until it
+//! learns the outcome, and a primary participant keeps its decision until all groups have applied it. The records'
+//! names are reused, so that a new leader has few tombstones to skip.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +13,11 @@ use crate::protocol::effects::Effects;
 use crate::protocol::locks::{GroupNumber, LockHandle, TxnId};
 use crate::state::group::recovery_action::RecoveryAction;
 
-/// A group looks after a transaction that has been in its ledger for so long, in milliseconds, and again as often.
+/// A group starts a recovery action for a prepared or decided transaction after this many milliseconds without news,
+/// and repeats it as often.
 pub(crate) const RECOVERY_DELAY_MS: u64 = 500;
 
+/// The stored record of a transaction in one group.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum TxnRecord {
     Prepared {
@@ -31,20 +33,22 @@ pub(crate) enum TxnRecord {
     },
 }
 
+/// A commit that this group has decided, and that the others may not have applied yet.
 pub(crate) struct Decision {
     pub index: u32,
     pub others: Vec<GroupNumber>,
-    /// When it was made, or last told.
+    /// When the decision was made, or last resent.
     pub told_ms: u64,
 }
 
+/// The leader's index of the stored [`TxnRecord`]s. Those that are prepared also hold a lock in the lock table.
 #[derive(Default)]
 pub(crate) struct PreparedTransactions {
     pub decisions: BTreeMap<TxnId, Decision>,
-    /// No entry has one of these indexes, nor any from `end` on.
+    /// Free list: the unused indexes below `end`. All indexes from `end` on are unused too.
     pub free: BTreeSet<u32>,
     pub end: u32,
-    /// The indexes of prepared shares that are [large](Effects::is_large).
+    /// The indexes of prepared transactions whose effects are [large](Effects::is_large).
     large: BTreeSet<u32>,
 }
 
@@ -74,17 +78,17 @@ impl PreparedTransactions {
         self.large.remove(&index);
     }
 
-    /// The entry at this index has these effects.
+    /// Tracks whether the prepared transaction at this index is large.
     pub(crate) fn note_size(&mut self, index: u32, effects: &Effects) {
         self.large.extend(effects.is_large().then_some(index));
     }
 
-    /// True if the feed must stay off until some prepared share has ended.
+    /// True if the feed must stay off, because a prepared transaction is too large to be logged twice.
     pub(crate) fn bars_feed(&self) -> bool {
         !self.large.is_empty()
     }
 
-    /// The decisions that their coordinators should have seen through by now.
+    /// Recovery actions for the decisions that their coordinators should have delivered by now.
     pub(crate) fn overdue_decisions(&mut self, now_ms: u64) -> impl Iterator<Item = RecoveryAction> {
         let old =
             (self.decisions.iter_mut()).filter(move |(_, decision)| decision.told_ms + RECOVERY_DELAY_MS <= now_ms);

@@ -10,25 +10,26 @@ use crate::protocol::fork::Fork;
 use crate::protocol::split::SplitHandover;
 
 const VERSION: u8 = 1;
-/// A record of this version goes on with a [`Recovery`].
+/// In this version, a [`SplitRecovery`] follows the record.
 const VERSION_WITH_RECOVERY: u8 = 2;
-/// In [`Stored::aligned_min`]: the group is unaligned, whether it was rescued itself or not.
+/// A value of [`GroupRecord::aligned_min`]: the group must be reconciled, even if it was not rescued itself.
 pub(crate) const UNALIGNED: u64 = u64::MAX;
 
-/// The record [`names::GROUP`], after its version.
+/// The record [`names::GROUP`], without its leading version byte.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct GroupRecord {
     /// Empty in a new group.
     pub slots: SlotRange,
-    /// In a new group: the attempt at its split whose records it has.
+    /// In a new group: the split attempt whose records it has.
     pub attempt: u64,
-    /// Its last split, for a new group that has yet to hear of it.
+    /// The group's last split as a parent, in case the child has yet to hear of it.
     pub handover: Option<SplitHandover>,
-    /// It has records to delete, of slots that have left.
+    /// The group has records to delete, of slots that have moved to another group.
     pub has_orphaned_range: bool,
-    /// How many of the root's keys are such, and after how many flushes that was so.
+    /// The keys among those records, which the root still counts.
     pub orphaned_keys: OrphanedKeys,
-    /// The lowest revision of its last rescue, once the groups have been reconciled after that.
+    /// The [`JobContext::revision_min`](crate::JobContext::revision_min) of the last rescue after which the groups have
+    /// been reconciled.
     pub aligned_min: u64,
     #[serde(skip)]
     pub recovery: SplitRecovery,
@@ -42,29 +43,30 @@ pub(crate) struct OrphanedKeys {
     pub flushes: u64,
 }
 
-/// What lets a split outlast a rescue. It stays empty until all members can read it.
+/// What lets a split survive a rescue. It stays empty until all members can read it.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SplitRecovery {
-    /// Their slots don't overlap.
+    /// The copies that the group retains for its children. Their slots don't overlap.
     pub retained: Vec<RetainedCopy>,
-    /// In a new group: the lowest revision of its last rescue when `attempt` began.
+    /// In a new group: its [`JobContext::revision_min`](crate::JobContext::revision_min) when `attempt` began. A
+    /// different value later means a rescue.
     pub cleared_min: u64,
 }
 
-/// The records that one split has copied.
+/// The records that a parent has copied in one split, and retains until the child is fully replicated.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RetainedCopy {
     pub slots: SlotRange,
     pub fork: Fork,
-    /// How many flushes the group has had by then. The next one deletes the keys.
+    /// The group's count of flushes at the split. The next flush deletes the copy's keys.
     pub flushes: u64,
     pub keys: u64,
-    /// Their share of the size in the root.
+    /// The copy's share of the size in the root.
     pub bytes: u64,
 }
 
 impl GroupRecord {
-    /// It is written in the oldest version that holds it.
+    /// Encodes the record in the oldest version that can hold it.
     pub(crate) fn encode(&self) -> Bytes {
         if self.recovery == SplitRecovery::default() {
             encode(&(VERSION, self))
@@ -84,7 +86,7 @@ impl GroupRecord {
     }
 }
 
-/// The slots that a replica has, if this is its group's record.
+/// If this is a group's own record, the slots that it lists.
 pub fn slots_in(name: &[u8], record: &[u8]) -> Option<SlotRange> {
     (name == names::GROUP).then(|| Some(GroupRecord::decode(record)?.slots))?
 }

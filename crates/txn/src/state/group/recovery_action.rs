@@ -2,19 +2,21 @@
 
 use crate::protocol::locks::{GroupNumber, TxnId};
 
+/// A piece of recovery that a group's leader needs;
+/// [`CoordinatorTask::recovery`](crate::groups::CoordinatorTask::recovery) runs it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecoveryAction {
-    /// The group is prepared, and its home knows the outcome.
+    /// The group has prepared a transaction, and must query the outcome from the primary participant, `home`.
     Ask { txn: TxnId, home: GroupNumber },
-    /// The group has decided, and the others may not have heard.
+    /// The group has decided to commit, and must resend that to the `others`, which may not have heard.
     Tell { txn: TxnId, others: Vec<GroupNumber> },
-    /// The group should have the slots from this one on, and has none.
+    /// The map gives the group the slots from this one on, but it has none: a rescue has lost the split that made it.
     Claim(u16),
-    /// The group still has the slots between these two, which should be others'.
+    /// The group still has the slots between these two, which the map gives to others: a rescue has lost its split.
     Narrow(u16, u16),
-    /// The group keeps a copy of the slots between these two, which their groups may no longer need.
+    /// The group retains a copy of the slots between these two, which their new groups may no longer need.
     Release(u16, u16),
-    /// The group is prepared, and a rescue of the cluster group has lost its home.
+    /// The group has prepared a transaction, and a rescue of the cluster group has lost its primary participant.
     Abort(TxnId),
     /// The group may lack changes that all others have, and serves no client.
     Reconcile,

@@ -5,13 +5,14 @@ use crate::model::feed::records::Position;
 /// The records of the running job.
 #[derive(Default)]
 pub(crate) struct FeedBuffer {
-    /// The job's writes count twice.
+    /// The feed is on, so each write is logged twice, and counts twice towards the job's limit.
     pub is_on: bool,
-    /// Of the entries so far.
+    /// The size of the entries so far.
     pub bytes: usize,
-    /// The last revision before the next entry. A reader may have been told that it has all up to here.
+    /// The next entry must have a higher revision than this: a reader may have been told that it has all changes up to
+    /// here.
     pub revision: u64,
-    /// The job applies a transaction of several groups, whose records begin here and have this date.
+    /// Set if the job applies a transaction over several groups, which dictates where its records go.
     pub fixed: Option<FixedEntry>,
     pub full: Vec<(Position, Vec<u8>)>,
     pub open: Vec<u8>,

@@ -24,7 +24,7 @@ impl LastPage {
         }
     }
 
-    /// A record, or that there is none; `None`: the store knows.
+    /// `Some` if the cached page covers the name, with the record if there is one. `None` if the store must be asked.
     pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
         // Most jobs have no page. With AVX-512, `memcmp` takes 200 ns for the dangling pointer of an empty name.
         (!self.end.is_empty() && self.start <= *name && *name < self.end).then(|| {
@@ -33,8 +33,8 @@ impl LastPage {
         })
     }
 
-    /// What to ask the store for, unless a full page of the range is here. A walk that goes on reads twice as far
-    /// each time.
+    /// The range to read from the store; `None` if a full page of `range` is cached. A scan that continues the cached
+    /// page reads twice as far each time.
     pub(crate) fn to_read(&self, range: &Range) -> Option<Range> {
         let mut wanted = range.clone();
         if self.start <= range.start && range.start <= self.end {
@@ -47,7 +47,7 @@ impl LastPage {
         Some(wanted)
     }
 
-    /// The first page of a range that begins here.
+    /// The first page of a range that begins within the cached page.
     pub(crate) fn page(&self, range: &Range) -> Page {
         let mut rest = self.from(&range.start).iter().take_while(|(name, _)| *name < range.end);
         let records = rest.by_ref().take(range.records_max as usize).cloned().collect();

@@ -20,26 +20,26 @@ use crate::state::job::writes::{Mark, Writes};
 pub(crate) struct WriteSet {
     pub writes: Writes,
     pub replies: Vec<u8>,
-    /// The caller's limit.
+    /// The caller's limit on replies.
     pub replies_bytes_max: usize,
     pub signals: Vec<Bytes>,
     pub published: Vec<(Bytes, Bytes)>,
-    /// The weight of `signals` and `published`.
+    /// What `signals` and `published` count towards the limit on writes.
     pub told_bytes: usize,
     pub events: Vec<KeyEvent>,
     pub feed_buffer: FeedBuffer,
     pub deleted: Deleted,
-    /// In a bucket with a size: the lengths of the records that it has found.
+    /// If the size is counted: the lengths that the records which the job has read had before it.
     pub lengths: BTreeMap<Name, usize>,
     pub is_out_of_room: bool,
     /// The signals that the job waits for.
     pub waits: Vec<Bytes>,
-    /// The keys that it has found expired.
+    /// The keys that the job has found expired.
     pub expired: Vec<(Bytes, Traces)>,
     /// The last two heads that came from the driver. An operation reads a head again when it writes it.
     pub heads: [(Name, Option<Bytes>); 2],
     pub last_page: LastPage,
-    /// Where an abort goes back to.
+    /// The savepoint to which an abort rolls back.
     pub fallback: Option<Savepoint>,
     /// The revision of the running operation, once it has needed one.
     pub revision: Option<u64>,
@@ -54,15 +54,16 @@ pub(crate) struct WriteSet {
     /// The share of `work` that went into the sweep of trims.
     pub trims_work: usize,
     pub draws: u64,
-    /// In a split bucket: why it can't go on.
+    /// In a split bucket: why the job can't continue.
     pub obstacle: Option<Obstacle>,
-    /// It is the group's own work, which minds slots and locks by itself.
+    /// The job is the group's own work, such as the sweep. It respects slots and locks by itself, so its accesses are
+    /// not checked.
     pub is_unchecked: bool,
     pub has_scanned_heads: bool,
-    /// See [`Done`](crate::Done).
+    /// This and `wakes_all` and `jobs` are passed on in [`Done`](crate::Done).
     pub is_provisional: bool,
     pub wakes_all: bool,
-    /// Signals that stand for no key.
+    /// Signals that belong to no key, such as those of locks and of the feed.
     pub plain_signals: Vec<Bytes>,
     pub jobs: Vec<Job>,
 }
@@ -79,7 +80,7 @@ pub(crate) struct Savepoint {
     pub deleted: Deleted,
 }
 
-/// What belongs to a key outside its head.
+/// What a key has outside its head: an entry in the expiry index, and records under its id.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Traces {
     pub expiry_ms: Option<u64>,

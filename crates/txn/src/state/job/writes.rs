@@ -1,4 +1,4 @@
-//! A job's write set. Nested marks are savepoints to which an operation can roll back.
+//! The records that a job has written. Nested marks are savepoints to which an operation can roll back.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Writes {
         }
     }
 
-    /// The writes since the mark now belong to the mark around it.
+    /// Closes a mark and keeps its writes, which now belong to the enclosing mark.
     pub(crate) fn keep(&mut self, mark: Mark) {
         self.open = mark.outer;
         self.replaced
@@ -85,7 +85,7 @@ impl Writes {
     pub(crate) fn undo(&mut self, mark: Mark) {
         (self.open, self.bytes) = (mark.outer, mark.bytes);
         if mark.bytes == 0 {
-            // A long job that is stopped must not need seconds more for this.
+            // Clear all at once: a long job that is stopped must not need seconds more to roll back.
             self.replaced.truncate(mark.replaced);
             return self.records.clear();
         }
