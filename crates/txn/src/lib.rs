@@ -4,9 +4,7 @@
 //! The leader of a group hands its [`Database`] one [`Job`] at a time. The database asks for records, [`Step`] by step,
 //! and ends with the replies and the records to write. It has no IO, no clock and no randomness of its own. A language
 //! is an `async fn` over a [`Tx`], which serves as a coroutine without a runtime. `docs/internals/transactions.md`
-//! shows the records.
-//!
-//! `Cargo.toml` lists the layers. In a split bucket, `coordinator/` calls groups, and `participant/` answers.
+//! shows the records. In a split bucket, `coordinator/` calls the groups, and `participant/` answers.
 
 #![warn(unreachable_pub)]
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.

@@ -28,8 +28,7 @@ use crate::state::group::prepared::{Decision, TxnRecord};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// Serves [`Request::Lock`](crate::protocol::requests::Request::Lock): takes the lock, and prefetches what the job will
-/// read.
+/// Serves `Request::Lock`: takes the lock, and prefetches what the job will read.
 pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     // Nothing can be evicted from slots that are locked, so a writer's room is made first.
     if wanted.mode == LockMode::Exclusive && tx.state().has_size() {
@@ -191,8 +190,7 @@ pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {
     Reply::Done
 }
 
-/// Serves [`Request::Confirm`](crate::protocol::requests::Request::Confirm): unlocks a reader, and says whether it has
-/// held its lock all along.
+/// Serves `Request::Confirm`: unlocks a reader, and says whether it has held its lock all along.
 pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
     if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
         return Reply::Lost;
@@ -202,8 +200,8 @@ pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
     Reply::Done
 }
 
-/// Serves [`Request::Await`](crate::protocol::requests::Request::Await). It unlocks and begins to wait in one job, so
-/// no element is missed. When the job is woken and runs again, the lock is gone, so it just answers.
+/// Serves `Request::Await`. It unlocks and begins to wait in one job, so no element is missed. When the job is woken
+/// and runs again, the lock is gone, so it just answers.
 pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> Reply {
     state.write_set.is_provisional = true;
     if confirm(state, held) == Reply::Done {
@@ -212,8 +210,7 @@ pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> 
     Reply::Done
 }
 
-/// Serves [`Request::Prepare`](crate::protocol::requests::Request::Prepare): stores the effects, so that any later
-/// leader can apply them.
+/// Serves `Request::Prepare`: stores the effects, so that any later leader can apply them.
 pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber, effects: Effects) -> Reply {
     state.write_set.is_provisional = active(Mutant::YesBeforeCommit);
     if active(Mutant::PrepareWithoutLock) && !state.group().locks.held.contains_key(&held.txn) {
@@ -251,8 +248,7 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
     Reply::Done
 }
 
-/// Serves [`Request::Decide`](crate::protocol::requests::Request::Decide) at the primary participant: applies its
-/// effects, and stores the decision for the others.
+/// Serves `Request::Decide` at the primary participant: applies its effects, and stores the decision for the others.
 pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
     let first_slot = match tx.state().lock_of(held) {
         Some(lock) if lock.mode == LockMode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
@@ -281,7 +277,7 @@ pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, 
     Ok(Reply::Done)
 }
 
-/// Serves [`Request::End`](crate::protocol::requests::Request::End): applies or drops what is prepared, and unlocks.
+/// Serves `Request::End`: applies or drops what is prepared, and unlocks.
 pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
     let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
     if let Some(Prepared { index, .. }) = prepared {
@@ -308,8 +304,7 @@ async fn apply(tx: &Tx, mut effects: Effects, first_slot: u16) -> Result<()> {
     effects.apply(tx, first_slot).await
 }
 
-/// Serves [`Request::Outcome`](crate::protocol::requests::Request::Outcome). A transaction with neither a decision nor
-/// a lock is aborted.
+/// Serves `Request::Outcome`. A transaction with neither a decision nor a lock is aborted.
 pub(crate) fn outcome(state: &mut State, txn: TxnId) -> Reply {
     let group = state.group();
     if group.prepared_txns.decisions.contains_key(&txn) {

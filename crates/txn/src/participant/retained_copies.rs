@@ -56,8 +56,8 @@ pub(crate) fn release(state: &mut State, first: u16) -> Reply {
     Reply::Done
 }
 
-/// Serves [`Request::Offer`](crate::protocol::requests::Request::Offer). Each offer counts as a new split attempt, so
-/// that the child takes pieces from one task only.
+/// Serves `Request::Offer`. Each offer counts as a new split attempt, so that the child takes pieces from one task
+/// only.
 pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
@@ -81,8 +81,8 @@ pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     })))
 }
 
-/// Serves [`Request::Reread`](crate::protocol::requests::Request::Reread): a page of the retained records of these
-/// slots. The child gets the shared records later, when the groups are reconciled.
+/// Serves `Request::Reread`: a page of the retained records of these slots. The child gets the shared records later,
+/// when the groups are reconciled.
 pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let (range, after) = slotted_from(skip_to(from, slots));
     let page = tx.scan(range).await;
@@ -102,9 +102,8 @@ pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     Reply::Reread(piece, page.next.or(after))
 }
 
-/// Serves [`Request::Resume`](crate::protocol::requests::Request::Resume): the child takes its slots. If `is_copied`,
-/// it has the offered records, and otherwise what the rescue has left it. Either way its records are older than the
-/// shared ones, so it is unaligned.
+/// Serves `Request::Resume`: the child takes its slots. If `is_copied`, it has the offered records, and otherwise what
+/// the rescue has left it. Either way its records are older than the shared ones, so it is unaligned.
 pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Reply> {
     let Offer {
         mut inheritance, fork, ..

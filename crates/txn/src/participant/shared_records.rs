@@ -13,8 +13,7 @@ const SCAN_RECORDS_MAX: u32 = 100;
 /// Each table has a shared record among its items, so there may be many spaces. A page visits at most this many.
 const SPACES_MAX: usize = 256;
 
-/// Serves [`Request::Shared`](crate::protocol::requests::Request::Shared): the group's stamp, or 0 without one, and a
-/// page of its shared records.
+/// Serves `Request::Shared`: the group's stamp, or 0 without one, and a page of its shared records.
 pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usize) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;

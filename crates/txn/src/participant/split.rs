@@ -101,7 +101,7 @@ impl State {
     }
 }
 
-/// Serves [`Request::Measure`](crate::protocol::requests::Request::Measure): sums up one page of records by slot.
+/// Serves `Request::Measure`: sums up one page of records by slot.
 pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
     let (range, after) = names::data_from(from, tx.context().background_page(PAGE_RECORDS_MAX));
     let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
@@ -120,8 +120,7 @@ pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
     Reply::Sizes(sizes.into_iter().collect(), page.next.or(after))
 }
 
-/// Serves [`Request::Begin`](crate::protocol::requests::Request::Begin): starts an attempt to copy the slots from
-/// `first` on.
+/// Serves `Request::Begin`: starts an attempt to copy the slots from `first` on.
 pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
     let own = state.group().slots();
     // The splits that a rescue has lost go before new ones.
@@ -157,8 +156,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
     Reply::Begun { attempt, slots }
 }
 
-/// Serves [`Request::Piece`](crate::protocol::requests::Request::Piece): some pages of records that have not been
-/// copied yet, and then some records that were written after their copy.
+/// Serves `Request::Piece`: some pages of records that have not been copied yet, and then some records that were
+/// written after their copy.
 pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     tx.state().write_set.is_provisional = true;
     let context = tx.context();
@@ -218,8 +217,7 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     Reply::Piece(piece)
 }
 
-/// Serves [`Request::Hand`](crate::protocol::requests::Request::Hand): the parent gives up the copied slots, if the
-/// copy is complete and they are locked.
+/// Serves `Request::Hand`: the parent gives up the copied slots, if the copy is complete and they are locked.
 pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
@@ -273,8 +271,7 @@ fn handed(state: &State, handover: SplitHandover) -> Reply {
     }
 }
 
-/// Serves [`Request::Clear`](crate::protocol::requests::Request::Clear): the child deletes one page of what earlier
-/// attempts have left.
+/// Serves `Request::Clear`: the child deletes one page of what earlier attempts have left.
 pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     if !tx.state().awaits_slots() {
         return Reply::Moved(0);
@@ -315,7 +312,7 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     }
 }
 
-/// Serves [`Request::Take`](crate::protocol::requests::Request::Take): the child stores a piece.
+/// Serves `Request::Take`: the child stores a piece.
 pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     let is_current = tx.state().has_all_of(attempt) || active(Mutant::LatePieceTaken);
     if !is_current || !tx.state().awaits_slots() {
@@ -332,7 +329,7 @@ pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     Reply::Keys(tx.state().root.keys)
 }
 
-/// Serves [`Request::Activate`](crate::protocol::requests::Request::Activate): the child takes its slots.
+/// Serves `Request::Activate`: the child takes its slots.
 pub(crate) async fn activate(tx: &Tx, handover: SplitHandover, is_aligned: bool) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);

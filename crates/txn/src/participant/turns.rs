@@ -19,7 +19,7 @@ use crate::state::group::locks::Waiter;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// Serves [`Request::LockInTurn`](crate::protocol::requests::Request::LockInTurn).
+/// Serves `Request::LockInTurn`.
 pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool) -> Reply {
     position.keys().for_each(|key| tx.state().claim(position.rank, key));
     let is_held = tx.state().group().locks.held.contains_key(&wanted.txn);
@@ -37,15 +37,14 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: Q
     commit::lock(tx, wanted, reads).await
 }
 
-/// Serves [`Request::Leave`](crate::protocol::requests::Request::Leave).
+/// Serves `Request::Leave`.
 pub(crate) fn leave(state: &mut State, rank: Rank) -> Reply {
     state.write_set.is_provisional = true;
     state.end_claims(rank);
     Reply::Done
 }
 
-/// Serves [`Request::AwaitTurn`](crate::protocol::requests::Request::AwaitTurn), which runs when it arrives, at each of
-/// its signals, and when its wait ends.
+/// Serves `Request::AwaitTurn`, which runs when it arrives, at each of its signals, and when its wait ends.
 pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> Reply {
     tx.state().write_set.is_provisional = true;
     let slots = {

@@ -33,13 +33,13 @@ impl State {
 
     #[inline]
     pub(crate) fn is_newly_split(&self) -> bool {
-        self.context.split.is_some() && matches!(self.scope, Scope::Whole)
+        self.context.split.is_some() && matches!(self.scope, Scope::Unsplit)
     }
 
     /// Updates the group from the cluster's map, before each job.
     #[inline]
     pub(crate) fn follow_map(&mut self) {
-        self.root.is_split = !matches!(self.scope, Scope::Whole);
+        self.root.is_split = !matches!(self.scope, Scope::Unsplit);
         let Some(split) = self.context.split else { return };
         self.root.salt = split.salt;
         // A rescued group may have the only records of slots that have moved away. It keeps them until their new groups

@@ -12,7 +12,7 @@ use crate::state::held_locks::HeldLocks;
 pub(crate) enum Scope {
     /// In an unsplit bucket.
     #[default]
-    Whole,
+    Unsplit,
     /// At the leader of one group of a split bucket.
     Group(Box<Group>),
     /// At a coordinator, for one attempt of one job.
@@ -49,13 +49,13 @@ impl Scope {
             }
             Self::Transaction(locks) if locks.grant_of(slot).is_some() => None,
             Self::Group(_) | Self::Transaction(_) => Some(Obstacle::Needs(Need::Slot(slot))),
-            Self::Whole => None,
+            Self::Unsplit => None,
         }
     }
 
     pub(crate) fn has_bucket(&self, need: Need) -> bool {
         match self {
-            Self::Whole => true,
+            Self::Unsplit => true,
             Self::Group(group) => group.is_alone(),
             Self::Transaction(locks) => locks.meets(need),
         }
@@ -67,7 +67,7 @@ impl Scope {
             Self::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),
             Self::Group(group) => group.locks.first_barred(first, group.slots().end),
             Self::Transaction(locks) => locks.grant_of(first)?.slots.around(first)?.end,
-            Self::Whole => SLOTS,
+            Self::Unsplit => SLOTS,
         })
     }
 }

@@ -75,7 +75,7 @@ impl Tx {
         let is_nested = self.is_nested();
         let mut state = self.state();
         let need = match &state.scope {
-            Scope::Whole => return Ok(false),
+            Scope::Unsplit => return Ok(false),
             // If a lock has stopped the listing, or the group has many pages of keys, another call is cheaper than a
             // transaction.
             Scope::Group(group) if done.end < group.slots().end || state.own_keys() >= wanted.into() => {
@@ -129,7 +129,7 @@ impl Tx {
     /// The group's slots, or the first range that the transaction has locked.
     pub fn slots(&self) -> SlotRange {
         match &self.state().scope {
-            Scope::Whole => SlotRange::ALL,
+            Scope::Unsplit => SlotRange::ALL,
             Scope::Group(group) => group.slots(),
             Scope::Transaction(locks) => locks.grants[0].grant.slots.ranges()[0],
         }
@@ -157,7 +157,7 @@ impl Tx {
     /// True if the sweep of one of the job's groups [is behind](Self::set_behind).
     pub fn is_behind(&self) -> bool {
         match &self.state().scope {
-            Scope::Whole => false,
+            Scope::Unsplit => false,
             Scope::Group(group) => group.is_behind,
             Scope::Transaction(locks) => locks.grants.iter().any(|granted| granted.grant.is_behind),
         }

@@ -43,7 +43,7 @@ impl Tx {
             return Ok(());
         }
         let share = match &state.scope {
-            Scope::Whole => None,
+            Scope::Unsplit => None,
             Scope::Group(group) => group.slots().contains(slot_of(key)).then(|| state.bytes_max()),
             Scope::Transaction(locks) => locks.share_at(slot_of(key)),
         };
