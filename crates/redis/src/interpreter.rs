@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::caller::Caller;
 use crate::limits::FUNCTION_NAME_BYTES_MAX;
-use crate::reply::Reply;
+use crate::protocol::caller::Caller;
+use crate::protocol::reply::Reply;
 
 /// Starts scripts.
 pub trait Interpreter {

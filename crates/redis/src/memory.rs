@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use torc_txn::{Ending, Job};
 
-use crate::error::Error;
 use crate::interpreter::Interpreter;
-use crate::job::JobBuilder;
-use crate::language::Redis;
-use crate::reply::{RedisReplies, Reply};
+use crate::jobs::encoding::JobBuilder;
+use crate::jobs::language::Redis;
+use crate::protocol::error::Error;
+use crate::protocol::reply::{RedisReplies, Reply};
 
 /// A [`torc_txn::Memory`] that speaks Redis.
 #[derive(Debug)]

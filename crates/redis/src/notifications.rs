@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use torc_txn::{KeyChange, KeyEvent};
 
-use crate::backup::UNFINISHED;
-use crate::flags::READ;
-use crate::table::Spec;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::backup::piece::UNFINISHED;
+use crate::execution::flags::READ;
+use crate::execution::spec::Spec;
+use crate::execution::tx::Tx;
+use crate::protocol::word::Word;
 
 /// The letters of `notify-keyspace-events`, by their bits. The cluster stores those.
 const LETTERS: &[u8] = b"g$lshzxetdnKEm";

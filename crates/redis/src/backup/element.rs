@@ -1,4 +1,4 @@
-//! The elements of a key, apart from how it is stored, and their two forms in a [`Piece`](super::Piece).
+//! The elements of a key, apart from how it is stored, and their two forms in a [`Piece`](super::piece::Piece).
 //!
 //! ```text
 //! plain     string: content type, value     list, set: elements     hash: field, value, …     sorted set: member,
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use torc_txn::Kind;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 
-use crate::commands::collections::streams::id::Id;
+use crate::collection::stream_id::Id;
 
 /// Times are those of the calendar.
 #[derive(Clone, Debug, PartialEq)]

@@ -14,10 +14,10 @@ use torc_txn::codec::Reader;
 
 use crate::collection::Collection;
 use crate::collection::rows::{Row, packed};
-use crate::commands::collections::streams::id::Id;
-use crate::error::{Error, Result};
+use crate::collection::stream_id::Id;
 use crate::limits::CONSUMER_NAME_BYTES_MAX;
 use crate::notifications;
+use crate::protocol::error::{Error, Result};
 
 const GROUPS: u64 = 0;
 

@@ -8,9 +8,9 @@ use torc_txn::Kind;
 use torc_txn::mutants::{Mutant, active};
 
 use crate::collection::{Collection, Entry, Side};
-use crate::error::{Error, Result};
 use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
-use crate::number;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
 
 /// Where a member is, or where it would be inserted.
 pub(crate) struct Found {

@@ -15,6 +15,7 @@ mod node;
 mod parts;
 mod rows;
 mod scores;
+pub(crate) mod stream_id;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -37,9 +38,9 @@ pub(crate) use crate::collection::scores::score_of;
 pub(crate) use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
 use crate::collection::trims::{BODY_PART, has_body_apart};
-use crate::error::{Error, Result};
+use crate::execution::tx::Tx;
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
-use crate::tx::Tx;
+use crate::protocol::error::{Error, Result};
 
 /// A key as one command sees it. A command that changes it ends with [`Collection::save`].
 pub(crate) struct Collection<'a> {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use torc_txn::Name;
 
 use crate::collection::entry::Text;
-use crate::error::{Error, Result};
+use crate::execution::tx::Tx;
 use crate::limits::SHORT_TEXT_BYTES_MAX;
-use crate::tx::Tx;
+use crate::protocol::error::{Error, Result};
 
 /// Reads and writes the parts of one collection.
 pub(crate) struct Parts<'a> {

@@ -7,7 +7,7 @@ use torc_txn::codec::put_number;
 
 use crate::collection::tree::Tree;
 use crate::collection::{Entry, Side};
-use crate::error::Result;
+use crate::protocol::error::Result;
 
 pub(super) struct Row {
     pub order: u64,

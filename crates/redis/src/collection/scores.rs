@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::collection::members::Found;
 use crate::collection::{Collection, Entry, Side, hash_of};
-use crate::error::{Error, Result};
+use crate::protocol::error::{Error, Result};
 
 const SIGN: u64 = 1 << 63;
 

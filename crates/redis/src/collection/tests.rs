@@ -416,7 +416,10 @@ fn a_node_that_is_its_own_child_gives_an_error() {
         .find(|(name, _)| is_first_leaf(name))
         .unwrap();
     *leaf = Bytes::from_static(&[1, 1, 0, 1, 4]);
-    assert_eq!(bucket.reply("lindex k 0"), crate::error::Error::DAMAGED.into());
+    assert_eq!(
+        bucket.reply("lindex k 0"),
+        crate::protocol::error::Error::DAMAGED.into()
+    );
 }
 
 #[test]

@@ -14,8 +14,8 @@ use torc_txn::codec::Reader;
 use crate::collection::entry::{Entry, Text};
 use crate::collection::node::{Child, Node};
 use crate::collection::parts::Parts;
-use crate::error::{Error, Result};
 use crate::limits::LOADED_NODES_MAX;
+use crate::protocol::error::{Error, Result};
 
 /// About how many microseconds it takes to read and write a node.
 pub(crate) const NODE_WORK: usize = 5;

@@ -17,9 +17,9 @@ use crate::collection::node::Node;
 use crate::collection::rows::packed;
 use crate::collection::tree::{NODE_WORK, Subtree};
 use crate::collection::{Body, Collection, Entry, Side, Text, hash_of};
-use crate::error::{Error, Result};
+use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
-use crate::tx::Tx;
+use crate::protocol::error::{Error, Result};
 
 /// No node or text has this number. Its record is `kind | number of the last trim | root of the chores | body`.
 pub(super) const BODY_PART: u64 = 0;

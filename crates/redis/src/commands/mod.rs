@@ -1,56 +1,49 @@
-//! The command handlers, one file per family. A handler gets the command's words (its name, then its arguments), as
-//! many as its arity promises.
+//! The command handlers, by family. A handler gets the command's words (its name, then its arguments), and may rely on
+//! there being as many as its arity says.
 
-mod bitfields;
-mod bits;
+pub(crate) mod arguments;
+pub(crate) mod backup;
 pub(crate) mod collections;
-mod conditions;
-mod dumps;
-mod expiry;
-mod hyperloglog;
+pub(crate) mod geo;
 pub(crate) mod keys;
-mod keyspace;
-mod lcs;
-mod locks;
-mod memory;
-pub(crate) mod scans;
+pub(crate) mod kv;
 pub(crate) mod scripts;
-mod server;
+pub(crate) mod server;
+pub(crate) mod streams;
 pub(crate) mod strings;
-mod subcommands;
-pub(crate) mod values;
+pub(crate) mod subcommands;
 
-use crate::table::Spec;
+use crate::execution::spec::Spec;
 
 pub(crate) static FILES: &[&[Spec]] = &[
-    collections::algebra::SPECS,
-    collections::fields::SPECS,
-    collections::geo::SPECS,
+    collections::set_algebra::SPECS,
+    collections::field_expiry::SPECS,
+    geo::SPECS,
     collections::hashes::SPECS,
     collections::listings::SPECS,
     collections::lists::SPECS,
     collections::pops::SPECS,
-    collections::ranges::SPECS,
+    collections::sorted_ranges::SPECS,
     collections::sets::SPECS,
     collections::sort::SPECS,
     collections::sorted_sets::SPECS,
-    collections::streams::SPECS,
-    crate::backup::SPECS,
+    streams::SPECS,
+    backup::SPECS,
     crate::memcached::SPECS,
-    bitfields::SPECS,
-    bits::SPECS,
-    conditions::SPECS,
-    dumps::SPECS,
-    expiry::SPECS,
-    hyperloglog::SPECS,
-    keys::SPECS,
-    keyspace::SPECS,
-    lcs::SPECS,
-    locks::SPECS,
-    memory::SPECS,
-    scans::SPECS,
+    strings::bitfields::SPECS,
+    strings::bits::SPECS,
+    strings::conditions::SPECS,
+    keys::dumps::SPECS,
+    keys::expiry::SPECS,
+    strings::hyperloglog::SPECS,
+    keys::generic::SPECS,
+    keys::keyspace::SPECS,
+    strings::lcs::SPECS,
+    kv::locks::SPECS,
+    keys::memory_usage::SPECS,
+    keys::scans::SPECS,
     scripts::SPECS,
     server::SPECS,
-    strings::SPECS,
-    values::SPECS,
+    strings::values::SPECS,
+    kv::values::SPECS,
 ];

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::channels::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
-use crate::error::{Error, Result};
-use crate::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{NONE, Need, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
+use crate::execution::spec::{NONE, Need, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::channels::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

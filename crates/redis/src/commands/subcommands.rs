@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::reply::Reply;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 /// Which of these subcommands word 1 names. Each has an arity, which counts as that of a command does.
 pub(crate) fn subcommand(words: &[Bytes], known: &[(&'static str, i8)]) -> Result<&'static str> {

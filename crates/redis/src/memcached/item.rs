@@ -7,10 +7,10 @@
 use bytes::Bytes;
 use torc_txn::{Expiry, Head, Kind};
 
-use super::number;
-use crate::commands::strings::fresh;
-use crate::error::{Error, Result};
-use crate::tx::Tx;
+use crate::commands::strings::values::fresh;
+use crate::execution::tx::Tx;
+use crate::memcached::number;
+use crate::protocol::error::{Error, Result};
 
 const CONTENT_TYPE: &str = "application/x-memcached";
 /// A longer time to live is a date.

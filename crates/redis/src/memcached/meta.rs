@@ -6,10 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-use super::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
-use super::{Answer, BAD_LINE, number};
-use crate::error::{Error, Result};
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
+use crate::memcached::{Answer, BAD_LINE, number};
+use crate::protocol::error::{Error, Result};
 
 /// memcached takes each of them in any command. `P` and `L` are for proxies.
 const FLAGS: &[u8] = b"bcfkqstuvxCDEFIJLMNOPRT";

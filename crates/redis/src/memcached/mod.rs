@@ -9,11 +9,11 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::flags::{NO_SCRIPT, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{NONE, Spec, spec};
-use crate::tx::Tx;
+use crate::execution::flags::{NO_SCRIPT, READ, WRITE};
+use crate::execution::spec::{NONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 
-use super::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
-use super::{Answer, BAD_LINE, UNKNOWN, number};
-use crate::error::{Error, Result};
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
+use crate::memcached::{Answer, BAD_LINE, UNKNOWN, number};
+use crate::protocol::error::{Error, Result};
 
 pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mut Answer) -> Result<()> {
     match (name, words) {

@@ -4,8 +4,8 @@ use std::io::Read;
 
 use bytes::Bytes;
 
-use crate::backup::Piece;
-use crate::number;
+use crate::backup::piece::Piece;
+use crate::protocol::number;
 use crate::rdb::input::Input;
 use crate::rdb::{Damage, LIBRARY, VALKEY_VERSION_MIN, values};
 

@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Read};
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 
-use crate::commands::collections::streams::id::Id;
+use crate::collection::stream_id::Id;
 use crate::rdb::Damage;
 
 /// Memory for a longer string is taken as it arrives.

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use crate::number;
+use crate::protocol::number;
 
 const END: u8 = 0xff;
 /// Redis 7 takes a byte more than Redis 8 and Valkey for the backward length of such a text. A server that restores the

@@ -20,8 +20,8 @@ use crc_fast::CrcAlgorithm::Crc64Redis;
 use torc_txn::Kind;
 use torc_txn::limits::HELD_BYTES_MAX;
 
-use crate::backup::Element;
-use crate::error::Error;
+use crate::backup::element::Element;
+use crate::protocol::error::Error;
 
 pub use file::{Found, is_file, read_file};
 use input::Input;

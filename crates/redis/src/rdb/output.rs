@@ -7,9 +7,9 @@ use crc_fast::CrcAlgorithm::Crc64Redis;
 use torc_txn::Kind;
 use torc_txn::codec::Reader;
 
-use crate::backup::Element;
-use crate::commands::collections::streams::id::Id;
-use crate::error::{Error, Result};
+use crate::backup::element::Element;
+use crate::collection::stream_id::Id;
+use crate::protocol::error::{Error, Result};
 use crate::rdb::LIBRARY;
 use crate::rdb::lists::{DISPUTED_LENGTHS, Listpack};
 use crate::rdb::streams::SAME_NAMES;

@@ -11,8 +11,8 @@ use std::io::Read;
 use bytes::Bytes;
 use torc_txn::codec::put_bytes;
 
-use crate::backup::Element;
-use crate::commands::collections::streams::id::Id;
+use crate::backup::element::Element;
+use crate::collection::stream_id::Id;
 use crate::rdb::Damage;
 use crate::rdb::input::Input;
 use crate::rdb::lists::{Items, Layout};

@@ -5,8 +5,8 @@ use std::io::Read;
 use bytes::Bytes;
 use torc_txn::Kind;
 
-use crate::backup::Element;
-use crate::number;
+use crate::backup::element::Element;
+use crate::protocol::number;
 use crate::rdb::input::Input;
 use crate::rdb::lists::{Items, Layout};
 use crate::rdb::{Damage, VALKEY_VERSION_MIN, streams};

@@ -6,13 +6,13 @@ use std::iter::Peekable;
 use bytes::Bytes;
 use torc_txn::Kind;
 
-use super::arguments::End;
-use super::{hashes, lists, sets, sorted_sets};
 use crate::collection::Collection;
-use crate::error::Result;
-use crate::reply::Reply;
-use crate::table::find;
-use crate::tx::Tx;
+use crate::commands::arguments::End;
+use crate::commands::collections::{hashes, lists, sets, sorted_sets};
+use crate::execution::spec::find;
+use crate::execution::tx::Tx;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
 
 /// Together they stay far below a job's limits, so they fail only where one alone would.
 const WORDS_MAX: usize = 512;

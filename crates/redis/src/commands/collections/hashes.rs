@@ -6,13 +6,13 @@ use torc_txn::Kind::Hash;
 use crate::collection::Collection;
 use crate::commands::collections::counted;
 use crate::commands::collections::sets::{contains, length, remove};
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::number;
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

@@ -7,15 +7,15 @@ use torc_txn::Kind::{self, Hash, Set, SortedSet};
 use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, Entry, Side, Text, score_of};
-use crate::commands::collections::arguments::signed;
-use crate::error::{Error, Result};
-use crate::flags::READ;
+use crate::commands::arguments::signed;
+use crate::execution::flags::READ;
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PAGE_BYTES, ONE_PAGE_MEMBERS_MAX};
-use crate::number;
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

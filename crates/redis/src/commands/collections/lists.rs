@@ -4,16 +4,16 @@ use bytes::Bytes;
 use torc_txn::Kind::List;
 
 use crate::collection::{Collection, Entry};
-use crate::commands::collections::arguments::End::{self, High, Low};
-use crate::commands::collections::arguments::{at_least, ranks_of, signed, unless_zero};
+use crate::commands::arguments::End::{self, High, Low};
+use crate::commands::arguments::{at_least, ranks_of, signed, unless_zero};
 use crate::commands::collections::counted;
 use crate::commands::collections::sets::length;
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

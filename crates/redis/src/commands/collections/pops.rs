@@ -7,17 +7,17 @@ use bytes::Bytes;
 use torc_txn::Kind::{self, List, SortedSet};
 
 use crate::collection::Collection;
-use crate::commands::collections::arguments::End::{self, High, Low};
-use crate::commands::collections::arguments::{NO_KEYS, NOT_POSITIVE, at_least, wait_ms};
-use crate::commands::collections::ranges::with_scores;
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, WRITE};
+use crate::commands::arguments::End::{self, High, Low};
+use crate::commands::arguments::{NO_KEYS, NOT_POSITIVE, at_least, wait_ms};
+use crate::commands::collections::sorted_ranges::with_scores;
+use crate::execution::flags::{FAST, GROWS, WRITE};
+use crate::execution::spec::{NONE, ONE, Spec, TWO, spec};
+use crate::execution::tx::Tx;
 use crate::limits::WAITED_KEYS_MAX;
-use crate::number;
-use crate::reply::Reply;
-use crate::table::{NONE, ONE, Spec, TWO, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 const BUT_LAST: (i8, i8, i8) = (1, -2, 1);
 

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use torc_txn::Kind::{self, Set};
 
 use crate::collection::Collection;
-use crate::commands::collections::arguments::{NOT_POSITIVE, at_least};
+use crate::commands::arguments::{NOT_POSITIVE, at_least};
 use crate::commands::collections::counted;
 use crate::commands::collections::listings::smembers;
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, TWO, spec};
-use crate::tx::Tx;
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, TWO, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

@@ -7,14 +7,14 @@ use torc_txn::Kind;
 use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, order_of};
-use crate::commands::collections::arguments::{End, lenient_float, unless_negative};
+use crate::commands::arguments::{End, lenient_float, unless_negative};
 use crate::commands::collections::counted;
-use crate::error::{Error, Result};
-use crate::flags::{GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

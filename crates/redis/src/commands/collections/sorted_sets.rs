@@ -4,15 +4,15 @@ use bytes::Bytes;
 use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, score_of};
-use crate::commands::collections::arguments::End::{self, High, Low};
+use crate::commands::arguments::End::{self, High, Low};
 use crate::commands::collections::counted;
 use crate::commands::collections::sets::{length, remove};
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -41,7 +41,7 @@ const OPTIONS: [(&str, u8); 6] = [
     ("incr", INCR),
 ];
 
-pub(super) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
+pub(crate) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
     let scored = scored_of(tx, words, options).await?;
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
     let reply = zadd_to(&mut set, scored).await?;

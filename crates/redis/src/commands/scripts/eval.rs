@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use torc_txn::scripts::{self, Shelf};
 
-use super::run::{Invocation, examine};
-use super::texts::sha_of;
-use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand, value_of};
-use crate::error::{Error, Result};
+use crate::commands::scripts::run::{Invocation, examine};
+use crate::commands::scripts::texts::sha_of;
+use crate::commands::scripts::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand, value_of};
+use crate::execution::tx::Tx;
 use crate::interpreter::{Flags, Goal};
-use crate::reply::Reply;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 const HELP: &[&str] = &[
     "SCRIPT LOAD script: stores a script in this bucket, and answers its SHA-1",

@@ -6,16 +6,16 @@ use bytes::Bytes;
 use torc_txn::codec::Reader;
 use torc_txn::scripts::SHA_BYTES;
 
-use super::libraries::Library;
-use super::run::Invocation;
-use super::texts::sha_of;
-use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
-use crate::error::{Error, Result};
+use crate::commands::scripts::libraries::Library;
+use crate::commands::scripts::run::Invocation;
+use crate::commands::scripts::texts::sha_of;
+use crate::commands::scripts::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
+use crate::execution::tx::Tx;
 use crate::interpreter::{Function, Goal};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 use crate::rdb;
-use crate::reply::Reply;
-use crate::tx::Tx;
-use crate::word::Word;
 
 const HELP: &[&str] = &[
     "FUNCTION LOAD [REPLACE] code: stores a library in this bucket",

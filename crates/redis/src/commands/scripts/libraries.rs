@@ -10,13 +10,13 @@ use torc_txn::Walk;
 use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::names::{Name, end_of, lasting};
 
-use super::run::examine;
-use super::{split_shebang, value_of};
-use crate::error::{Error, Result};
+use crate::commands::scripts::run::examine;
+use crate::commands::scripts::{split_shebang, value_of};
+use crate::execution::tx::Tx;
 use crate::interpreter::{Flags, Function, Goal, check_name};
 use crate::limits::LIBRARIES_BYTES_MAX;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::word::Word;
 
 const LIBRARIES: u8 = b'l';
 const FUNCTIONS: u8 = b'f';

@@ -10,11 +10,11 @@ mod texts;
 use bytes::Bytes;
 
 use crate::commands::subcommands::help;
-use crate::error::{Error, Result};
-use crate::flags::{MAY_WRITE, NO_SCRIPT, READ, SCRIPT};
+use crate::execution::flags::{MAY_WRITE, NO_SCRIPT, READ, SCRIPT};
+use crate::execution::spec::{NONE, Need, Spec, spec};
 use crate::limits::{SCRIPT_BYTES_MAX, SHEBANG_BYTES_MAX};
-use crate::table::{NONE, Need, Spec, spec};
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::word::Word;
 
 const WRITES: u8 = MAY_WRITE | NO_SCRIPT;
 const READS: u8 = READ | NO_SCRIPT;

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::flags::NO_SCRIPT;
+use crate::execution::flags::NO_SCRIPT;
+use crate::execution::spec::find;
+use crate::execution::tx::Tx;
 use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
-use crate::reply::Reply;
-use crate::table::find;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 /// Commands about a connection or a node. A script runs on the leader, far from both.
 const NOT_OF_BUCKETS: &[&str] = &[

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
 
 /// The SHA-1 in hexadecimal.
 pub(crate) async fn sha_of(tx: &Tx, text: &[u8]) -> Bytes {

@@ -1,0 +1,138 @@
+//! Backups. An export gives each key as pieces, and an import builds the key from them.
+//!
+//! A piece holds elements, not records, so it does not depend on how keys are stored, and a forged one damages nothing.
+//!
+//! ```text
+//! version | kind | flags | number | stamp | expiry | words, each after its length | checksum (8)
+//! ```
+
+use bytes::Bytes;
+use torc_txn::Kind;
+use torc_txn::codec::{Reader, put_bytes, put_number};
+use twox_hash::XxHash3_64;
+
+use crate::backup::element::Element;
+use crate::commands::keys::generic::type_name;
+
+/// The versions: the words are [`Element`]s in their plain form, or in their extended one.
+const PLAIN: u8 = 1;
+const EXTENDED: u8 = 2;
+/// Stands in the place of a kind for a library of functions.
+pub(crate) const LIBRARY: u8 = 0xff;
+const IS_LAST: u8 = 1;
+const HAS_CHANGED: u8 = 2;
+/// More than an export puts into one piece.
+const WORDS_MAX: usize = 1 << 15;
+/// A key of several pieces is built under a name that begins so. Exports leave such keys out.
+pub(crate) const UNFINISHED: &[u8] = b"\xfftorc-import:";
+
+/// A key, a part of a large one, or a library of functions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Piece {
+    /// `None` for a library.
+    pub(crate) kind: Option<Kind>,
+    /// Counts the pieces of a key from 0.
+    pub number: u64,
+    /// The key has no further piece.
+    pub is_last: bool,
+    /// The key was written after its first piece was read.
+    pub has_changed: bool,
+    /// The key's revision at its first piece. It tells the pieces of different exports apart.
+    pub(crate) stamp: u64,
+    /// When the key expires, by the calendar; 0 for never.
+    pub expires_ms: u64,
+    pub(crate) is_extended: bool,
+    /// The elements of a key, or the text of a library.
+    pub(crate) words: Vec<Bytes>,
+}
+
+impl Piece {
+    /// The first piece of a key that does not expire.
+    pub(crate) fn of(kind: Kind, elements: &[Element], is_last: bool) -> Self {
+        let plain = Element::to_plain(kind, elements, is_last);
+        Self {
+            kind: Some(kind),
+            is_last,
+            is_extended: plain.is_none(),
+            words: plain.unwrap_or_else(|| elements.iter().map(Element::to_word).collect()),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn of_library(text: Bytes) -> Self {
+        Self {
+            is_last: true,
+            words: vec![text],
+            ..Self::default()
+        }
+    }
+
+    /// The same with another number, stamp and expiry.
+    pub(crate) fn placed(self, number: u64, stamp: u64, expires_ms: Option<u64>) -> Self {
+        let expires_ms = expires_ms.map_or(0, |ms| ms.clamp(1, i64::MAX as u64));
+        Self {
+            number,
+            stamp,
+            expires_ms,
+            ..self
+        }
+    }
+
+    pub(crate) fn elements(&self) -> Option<Vec<Element>> {
+        if self.is_extended {
+            self.words.iter().map(Element::from_word).collect()
+        } else {
+            Element::from_plain(self.kind?, &self.words, self.is_last)
+        }
+    }
+
+    /// What TYPE answers for the key, or `library`.
+    pub fn type_name(&self) -> &'static str {
+        self.kind.map_or("library", type_name)
+    }
+
+    /// The value, if the key is a string.
+    pub fn value(&self) -> Option<&Bytes> {
+        self.words.get(1).filter(|_| self.kind == Some(Kind::String))
+    }
+
+    /// What `TORC.IMPORT` takes.
+    pub fn encode(&self) -> Bytes {
+        let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;
+        let version = if self.is_extended { EXTENDED } else { PLAIN };
+        let mut out = vec![version, self.kind.map_or(LIBRARY, |kind| kind as u8), flags];
+        for number in [self.number, self.stamp, self.expires_ms] {
+            put_number(&mut out, number);
+        }
+        self.words.iter().for_each(|word| put_bytes(&mut out, word));
+        out.extend(XxHash3_64::oneshot(&out).to_be_bytes());
+        out.into()
+    }
+
+    /// `None` if the bytes are damaged, or of another version.
+    pub fn decode(bytes: &Bytes) -> Option<Self> {
+        let (body @ [version @ (PLAIN | EXTENDED), kind, flags, rest @ ..], checksum) = bytes.split_last_chunk()?
+        else {
+            return None;
+        };
+        let rest = (XxHash3_64::oneshot(body).to_be_bytes() == *checksum).then(|| bytes.slice_ref(rest))?;
+        let mut reader = Reader::new(&rest);
+        let mut piece = Self {
+            kind: match *kind {
+                LIBRARY => None,
+                kind => Some(*Kind::ALL.get(usize::from(kind))?),
+            },
+            is_last: flags & IS_LAST != 0,
+            has_changed: flags & HAS_CHANGED != 0,
+            number: reader.counter()?,
+            stamp: reader.number()?,
+            expires_ms: reader.counter()?,
+            is_extended: *version == EXTENDED,
+            words: Vec::new(),
+        };
+        while !reader.is_empty() && piece.words.len() < WORDS_MAX {
+            piece.words.push(reader.bytes()?);
+        }
+        reader.is_empty().then_some(piece)
+    }
+}

@@ -1,0 +1,227 @@
+//! Reads the elements of a key, as many at a time as fit into a piece.
+
+use bytes::Bytes;
+use torc_txn::limits::PIPELINE_BYTES;
+use torc_txn::{Expiry, Head, Kind};
+
+use crate::backup::element::Element;
+use crate::collection::groups::{Group, List};
+use crate::collection::stream_id::Id;
+use crate::collection::trims::has_body_apart;
+use crate::collection::{Collection, Entry, Side, score_of};
+use crate::execution::tx::Tx;
+use crate::protocol::error::Result;
+
+/// Elements of a piece. Other clients wait while a piece is read or imported.
+const ELEMENTS_MAX: usize = 10_000;
+/// Each member of a sorted set, field that expires or pending entry may rewrite another record on import, and a
+/// command's writes are limited.
+const SCATTERED_MAX: usize = 1_000;
+
+/// Where a piece begins.
+#[derive(Clone)]
+pub(crate) enum Place {
+    /// A rank in a list, an id in a stream, or the hash of a member.
+    Element(u128),
+    /// Among a stream's groups, after its entries.
+    Row(List, Bytes),
+}
+
+impl Default for Place {
+    fn default() -> Self {
+        Self::Element(0)
+    }
+}
+
+/// Not the date that was stored: the group's time stands still while all its nodes are down.
+pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
+    tx.expiry_in(expiry.at_ms.saturating_sub(tx.moment().time_ms)).wall_ms
+}
+
+/// All elements of a key that was just read.
+pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Vec<Element>> {
+    if head.kind == Kind::SortedSet && has_body_apart(head) {
+        return by_score(&mut Collection::open(tx, key, head.kind).await?).await;
+    }
+    let (mut all, mut next) = (Vec::new(), Some(Place::default()));
+    while let Some(place) = next {
+        let part;
+        (part, next) = elements(tx, key, head, place).await?;
+        tx.hold(size_of_val(&part[..]))?;
+        all.extend(part);
+    }
+    Ok(all)
+}
+
+/// All members of a sorted set, however many trimmed ones lie between their hashes.
+async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
+    let mut all = Vec::new();
+    for rank in 0..set.len() {
+        set.tx.hold(size_of::<Element>())?;
+        let (member, score) = set.scored_at(rank).await?;
+        all.push(Element::Scored(member, score));
+    }
+    Ok(all)
+}
+
+/// The elements of one piece, and the place of the next one.
+pub(crate) async fn elements(tx: &Tx, key: &Bytes, head: &Head, from: Place) -> Result<(Vec<Element>, Option<Place>)> {
+    if head.kind == Kind::String {
+        let (content_type, value) = (head.content_type.clone(), head.body.clone());
+        return Ok((vec![Element::String { content_type, value }], None));
+    }
+    let all = &mut Collection::open_as_stored(tx, key, &[head.kind]).await?;
+    let from = match from {
+        Place::Element(from) => from,
+        Place::Row(list, name) => return rows(all, list, &name).await,
+    };
+    let (mut entries, rest) = entries(all, from).await?;
+    if from == 0 && entries.is_empty() && all.has_trimmed_members() {
+        // An import begins a key with its first piece. It does no harm that this member comes again.
+        entries.push(all.member_at(0).await?);
+    }
+    // Small hashes and sets list their members in the order of insertion.
+    entries.sort_by_key(|entry| entry.note);
+    let mut elements = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let (name, value) = (all.parts.hold(&entry.key).await?, all.parts.hold(&entry.value).await?);
+        elements.push(match all.kind {
+            Kind::List | Kind::String => Element::Item(value),
+            Kind::Set => Element::Item(name),
+            Kind::Hash => {
+                let expires_ms = all.expiry_of(&name).await?.map(|expiry| date_of(tx, expiry));
+                Element::Field {
+                    name,
+                    value,
+                    expires_ms,
+                }
+            }
+            Kind::SortedSet => Element::Scored(name, score_of(entry.note)),
+            Kind::Stream => Element::Entry(Id::of(&entry)?, value),
+        });
+    }
+    if rest.is_some() || all.kind != Kind::Stream {
+        return Ok((elements, rest.map(Place::Element)));
+    }
+    elements.push(Element::LastId(Id(all.serial)));
+    // An older node could not pass the piece on.
+    if all.has_history() && !tx.moment().has_old_members {
+        elements.push(Element::History {
+            added: all.history.added,
+            deleted_max: Id(all.history.deleted_max),
+        });
+    }
+    let (rows, rest) = rows(all, List::GROUPS, &Bytes::new()).await?;
+    elements.extend(rows);
+    Ok((elements, rest))
+}
+
+/// The entries of one piece. Members of one hash stay together, because no place lies between them.
+async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Option<u128>)> {
+    let is_scattered = all.kind == Kind::SortedSet || all.has_field_expiry();
+    let count_max = if is_scattered { SCATTERED_MAX } else { ELEMENTS_MAX };
+    if let Some(entries) = all.last_page(from as u64, count_max as u64, PIPELINE_BYTES).await? {
+        return Ok((entries, None));
+    }
+    let ranks = match all.kind {
+        Kind::List => from as u64..all.len(),
+        Kind::Stream => all.sequence.rank(&Id(from).before()).await?..all.len(),
+        _ => all.members.rank(&Side::Before.of_order(from as u64)).await?..all.members.len(),
+    };
+    let (mut entries, mut bytes, mut last) = (Vec::new(), 0, None);
+    for (passed, rank) in ranks.enumerate() {
+        let entry = match all.kind {
+            Kind::List | Kind::Stream => all.sequence.at(rank).await?,
+            _ => all.members.at(rank).await?,
+        };
+        let place = match all.kind {
+            Kind::List => rank.into(),
+            Kind::Stream => Id::of(&entry)?.0,
+            _ => entry.order.into(),
+        };
+        bytes += entry.key.len() + entry.value.len();
+        if last.replace(place).is_some_and(|last| last != place)
+            && (bytes > PIPELINE_BYTES || entries.len() >= count_max || passed >= ELEMENTS_MAX)
+        {
+            return Ok((entries, Some(place)));
+        }
+        if !all.is_trimmed(&entry).await? {
+            entries.push(entry);
+        }
+    }
+    Ok((entries, None))
+}
+
+/// A stream's groups, and then the consumers and the pending entries of each, from a row on.
+async fn rows(stream: &mut Collection<'_>, first: List, from: &Bytes) -> Result<(Vec<Element>, Option<Place>)> {
+    let mut lists: Vec<(List, Option<Group>)> = Vec::new();
+    if stream.kind == Kind::Stream {
+        lists.push((List::GROUPS, None));
+        for rank in stream.listed(List::GROUPS, &Bytes::new()).await? {
+            let group = stream.group_at(rank).await?;
+            lists.extend([(group.consumers(), Some(group.clone())), (group.pending(), Some(group))]);
+        }
+    }
+    lists.sort_by_key(|(list, _)| *list);
+    let (mut elements, start) = (Vec::new(), Bytes::new());
+    for (list, group) in lists.into_iter().filter(|(list, _)| *list >= first) {
+        for rank in stream.listed(list, if list == first { from } else { &start }).await? {
+            let (name, element) = row(stream, list, group.as_ref(), rank).await?;
+            if elements.len() >= SCATTERED_MAX {
+                return Ok((elements, Some(Place::Row(list, name))));
+            }
+            stream.tx.hold(element.bytes())?;
+            elements.push(element);
+        }
+    }
+    Ok((elements, None))
+}
+
+/// A row, after the name that it has in its list.
+async fn row(stream: &mut Collection<'_>, list: List, group: Option<&Group>, rank: u64) -> Result<(Bytes, Element)> {
+    Ok(match group {
+        None => {
+            let Group {
+                name,
+                last,
+                entries_read,
+                ..
+            } = stream.group_at(rank).await?;
+            (
+                name.clone(),
+                Element::Group {
+                    name,
+                    last,
+                    entries_read,
+                },
+            )
+        }
+        Some(group) if list == group.consumers() => {
+            let (group, consumer) = (group.name.clone(), stream.consumer_at(rank).await?);
+            let (name, seen_ms, active_ms) = (consumer.name, consumer.seen_ms, consumer.active_ms);
+            (
+                name.clone(),
+                Element::Consumer {
+                    group,
+                    name,
+                    seen_ms,
+                    active_ms,
+                },
+            )
+        }
+        Some(group) => {
+            let (pending, group) = (stream.pending_at(group, rank).await?, group.name.clone());
+            let (id, delivered_ms, deliveries) = (pending.id, pending.delivered_ms, pending.deliveries);
+            (
+                id.to_bytes(),
+                Element::Pending {
+                    group,
+                    consumer: pending.consumer,
+                    id,
+                    delivered_ms,
+                    deliveries,
+                },
+            )
+        }
+    })
+}

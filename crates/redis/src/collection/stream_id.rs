@@ -1,0 +1,86 @@
+//! The id of a stream's entry.
+
+use bytes::Bytes;
+
+use crate::collection::{Entry, Gap, Side, Text};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+
+const INVALID: Error = Error::fixed("ERR Invalid stream ID specified as stream command argument");
+
+/// Milliseconds in the upper half, a sequence number in the lower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Id(pub u128);
+
+impl Id {
+    pub(crate) const MAX: Id = Id(u128::MAX);
+
+    pub(crate) fn new(ms: u64, sequence: u64) -> Id {
+        Id(u128::from(ms) << 64 | u128::from(sequence))
+    }
+
+    /// Reads `ms-sequence`, or `ms` alone, which gets the given sequence number.
+    pub(crate) fn parse(word: &[u8], sequence: u64) -> Result<Id> {
+        match word.iter().position(|byte| *byte == b'-') {
+            Some(dash) => Ok(Id::new(Id::half(&word[..dash])?, Id::half(&word[dash + 1..])?)),
+            None => Ok(Id::new(Id::half(word)?, sequence)),
+        }
+    }
+
+    /// Reads one of the two numbers.
+    pub(crate) fn half(digits: &[u8]) -> Result<u64> {
+        number::cursor(digits).ok_or(INVALID)
+    }
+
+    pub(crate) fn of(entry: &Entry) -> Result<Id> {
+        let sequence = entry.key.inline().try_into().map_err(|_| Error::DAMAGED)?;
+        Ok(Id::new(entry.order, u64::from_be_bytes(sequence)))
+    }
+
+    /// Sixteen bytes that sort like it.
+    pub(crate) fn to_bytes(self) -> Bytes {
+        Bytes::copy_from_slice(&self.0.to_be_bytes())
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Id> {
+        bytes.try_into().ok().map(u128::from_be_bytes).map(Id)
+    }
+
+    pub(crate) fn next(self) -> Option<Id> {
+        self.0.checked_add(1).map(Id)
+    }
+
+    pub(crate) fn ms(self) -> u64 {
+        (self.0 >> 64) as u64
+    }
+
+    pub(crate) fn sequence(self) -> u64 {
+        self.0 as u64
+    }
+
+    pub(crate) fn entry(self, value: Text) -> Entry {
+        Entry {
+            order: self.ms(),
+            note: 0,
+            key: Text::Short(self.key()),
+            value,
+        }
+    }
+
+    pub(crate) fn before(self) -> Gap {
+        Side::Before.of(self.ms(), self.key())
+    }
+
+    pub(crate) fn after(self) -> Gap {
+        Side::After.of(self.ms(), self.key())
+    }
+
+    pub(crate) fn reply(self) -> Reply {
+        Reply::bulk(format!("{}-{}", self.ms(), self.0 as u64))
+    }
+
+    fn key(self) -> Bytes {
+        Bytes::copy_from_slice(&(self.0 as u64).to_be_bytes())
+    }
+}

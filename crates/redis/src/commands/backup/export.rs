@@ -1,0 +1,159 @@
+//! Exports one page. Each page is one read, so a key that fits in one piece is exported as of one moment.
+
+use bytes::Bytes;
+use torc_txn::codec::{Reader, put_bytes, put_number};
+use torc_txn::limits::{ITEM_BYTES, KEY_BYTES_MAX};
+use torc_txn::{Head, Heads};
+
+use crate::backup::piece::{LIBRARY, Piece, UNFINISHED};
+use crate::backup::reading::{Place, date_of, elements};
+use crate::collection::groups::List;
+use crate::collection::stream_id::Id;
+use crate::commands::kv::values::page_size;
+use crate::commands::scripts::libraries::Library;
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+
+/// Added to the kind in a cursor whose place is a row.
+const AT_ROW: u64 = 0x100;
+/// The kind of a cursor whose stamp is a slot of a split bucket.
+const AT_SLOT: u64 = 0x200;
+
+/// Where the next page begins: at a key, at a slot, or after a library.
+#[derive(Default)]
+struct Cursor {
+    key: Bytes,
+    /// Of the key's next piece. At 0 the key is read from its start.
+    number: u64,
+    kind: u64,
+    stamp: u64,
+    place: Place,
+}
+
+impl Cursor {
+    fn encode(&self) -> Bytes {
+        let (mut out, number, kind, stamp) = (Vec::new(), self.number, self.kind, self.stamp);
+        match &self.place {
+            Place::Element(place) => {
+                let numbers = [number, kind, stamp, Id(*place).ms(), Id(*place).sequence()];
+                numbers.into_iter().for_each(|number| put_number(&mut out, number));
+            }
+            Place::Row(list, name) => {
+                [number, kind + AT_ROW, stamp, list.0]
+                    .into_iter()
+                    .for_each(|number| put_number(&mut out, number));
+                put_bytes(&mut out, name);
+            }
+        }
+        out.extend_from_slice(&self.key);
+        out.into()
+    }
+
+    fn decode(bytes: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(bytes);
+        let (number, kind, stamp) = (reader.counter()?, reader.number()?, reader.number()?);
+        let place = match kind & AT_ROW {
+            0 => Place::Element(Id::new(reader.number()?, reader.number()?).0),
+            _ => Place::Row(List(reader.number()?), reader.bytes()?),
+        };
+        let key = Some(reader.rest()).filter(|key| key.len() <= KEY_BYTES_MAX)?;
+        Some(Self {
+            key,
+            number,
+            kind: kind & !AT_ROW,
+            stamp,
+            place,
+        })
+    }
+}
+
+/// `count [cursor]`: answers the next cursor, and pairs of a key and a piece.
+pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut from = words
+        .get(2)
+        .map(|word| Cursor::decode(word).ok_or(Error::SYNTAX))
+        .transpose()?;
+    if let Some(from) = from.take_if(|from| from.kind == LIBRARY.into()) {
+        return with_library(tx, &from.key, Vec::new()).await;
+    }
+    let slot = from.take_if(|from| from.kind == AT_SLOT).map_or(0, |from| from.stamp);
+    let (key, slot) = (
+        from.as_ref().map(|from| &from.key[..]),
+        slot.try_into().map_err(|_| Error::SYNTAX)?,
+    );
+    let (mut heads, next_slot) = Heads::within_reach(tx, page_size(&words[1])?, key, slot)?;
+    let (mut found, mut next) = (Vec::new(), None);
+    while next.is_none()
+        && let Some((key, record)) = heads.next(tx).await?
+    {
+        let Some(head) = tx.meet(&key, &record)?.filter(|_| !key.starts_with(UNFINISHED)) else {
+            continue;
+        };
+        let kind = head.kind as u64;
+        let begun = from
+            .take()
+            .filter(|from| from.key == key && from.kind == kind && from.number > 0);
+        let at = begun.unwrap_or(Cursor {
+            key: key.clone(),
+            number: 0,
+            kind,
+            stamp: head.revision,
+            place: Place::default(),
+        });
+        let (piece, rest) = piece(tx, &at, head).await?;
+        heads.bytes += key.len() + piece.words.iter().map(|word| word.len() + ITEM_BYTES).sum::<usize>();
+        found.push((key, piece));
+        next = rest.map(|place| Cursor {
+            number: at.number + 1,
+            place,
+            ..at
+        });
+    }
+    let at_key = heads.rest.map(|key| Cursor {
+        key,
+        ..Cursor::default()
+    });
+    let at_slot = next_slot.map(|slot| Cursor {
+        kind: AT_SLOT,
+        stamp: slot.into(),
+        ..Cursor::default()
+    });
+    match next.or(at_key).or(at_slot) {
+        None => with_library(tx, b"", found).await,
+        next => Ok(page(next, found)),
+    }
+}
+
+/// Libraries follow the keys, one on each page.
+async fn with_library(tx: &Tx, after: &[u8], mut found: Vec<(Bytes, Piece)>) -> Result<Reply> {
+    let Some(Library { name, text, .. }) = Library::after(tx, after).await? else {
+        return Ok(page(None, found));
+    };
+    found.push((name.clone(), Piece::of_library(text)));
+    let next = Cursor {
+        key: name,
+        kind: LIBRARY.into(),
+        ..Cursor::default()
+    };
+    Ok(page(Some(next), found))
+}
+
+fn page(next: Option<Cursor>, found: Vec<(Bytes, Piece)>) -> Reply {
+    let pairs = found
+        .into_iter()
+        .map(|(key, piece)| Reply::Array(vec![Reply::Bulk(key), Reply::Bulk(piece.encode())]));
+    Reply::Array(vec![
+        Reply::optional(next.map(|next| next.encode())),
+        Reply::Array(pairs.collect()),
+    ])
+}
+
+/// The piece at a cursor, and the place of the next one.
+async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<Place>)> {
+    let (elements, rest) = elements(tx, &at.key, &head, at.place.clone()).await?;
+    let expires_ms = head.expiry.map(|expiry| date_of(tx, expiry));
+    let mut piece = Piece::of(head.kind, &elements, rest.is_none()).placed(at.number, at.stamp, expires_ms);
+    piece.has_changed = head.revision != at.stamp;
+    Ok((piece, rest))
+}

@@ -1,0 +1,276 @@
+//! Unions, intersections and differences. A set counts as a sorted set whose scores are 1.
+//!
+//! An intersection reads only its smallest input whole, and a difference only its first. At most two inputs are open
+//! at a time, however many keys the command names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use torc_txn::Kind::{self, Set, SortedSet};
+use torc_txn::limits::ITEM_BYTES;
+
+use crate::collection::{Collection, Entry, order_of, score_of};
+use crate::commands::arguments::{NO_KEYS, at_least, unless_zero};
+use crate::commands::collections::counted;
+use crate::commands::collections::sorted_ranges::with_scores;
+use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::spec::{ALL, NONE, ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::limits::ORDERED_MEMBERS_MAX;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+use Operation::{Difference, Intersection, Union};
+use Output::{Count, List, Store};
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("sunion", -2, READ, ALL, "set", plain, "Lists what any set has", Union, List),
+    spec!("sinter", -2, READ, ALL, "set", plain, "Lists what all sets have", Intersection, List),
+    spec!("sdiff", -2, READ, ALL, "set", plain, "Lists what only the first set has", Difference, List),
+    spec!("sunionstore", -3, WRITE | GROWS, ALL, "set", plain, "Stores a SUNION", Union, Store),
+    spec!("sinterstore", -3, WRITE | GROWS, ALL, "set", plain, "Stores a SINTER", Intersection, Store),
+    spec!("sdiffstore", -3, WRITE | GROWS, ALL, "set", plain, "Stores a SDIFF", Difference, Store),
+    spec!("sintercard", -3, READ, NONE, "set", sintercard, "Counts what all sets have"),
+    spec!("zunion", -3, READ, NONE, "sorted-set", scored, "Lists what any set has", Union, List),
+    spec!("zinter", -3, READ, NONE, "sorted-set", scored, "Lists what all sets have", Intersection, List),
+    spec!("zdiff", -3, READ, NONE, "sorted-set", scored, "Lists what only the first set has", Difference, List),
+    spec!("zunionstore", -4, WRITE | GROWS, ONE, "sorted-set", scored, "Stores a ZUNION", Union, Store),
+    spec!("zinterstore", -4, WRITE | GROWS, ONE, "sorted-set", scored, "Stores a ZINTER", Intersection, Store),
+    spec!("zdiffstore", -4, WRITE | GROWS, ONE, "sorted-set", scored, "Stores a ZDIFF", Difference, Store),
+    spec!("zintercard", -3, READ, NONE, "sorted-set", scored, "Counts what all sets have", Intersection, Count),
+];
+
+const NEGATIVE_LIMIT: Error = Error::fixed("ERR LIMIT can't be negative");
+const BAD_WEIGHT: Error = Error::fixed("ERR weight value is not a float");
+/// So many members of the first input are looked up in the others at a time.
+const BATCH_MEMBERS: usize = 256;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Output {
+    List,
+    Store,
+    Count,
+}
+
+/// Scores by hash and member. A set that is filled in this order grows only at its end.
+type Scores = BTreeMap<(u64, Bytes), f64>;
+
+struct Combination<'a> {
+    tx: &'a Tx,
+    operation: Operation,
+    keys: &'a [Bytes],
+    weights: Vec<f64>,
+    /// The lengths and indexes of the inputs, in the order of their use.
+    inputs: BTreeSet<(u64, usize)>,
+    aggregate: fn(f64, f64) -> f64,
+    count_max: u64,
+    has_scores: bool,
+}
+
+async fn plain(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -> Result<Reply> {
+    let keys = &words[if output == Store { 2 } else { 1 }..];
+    let scores = Combination::new(tx, operation, keys, &[Set]).await?.scores().await?;
+    if output == Store {
+        let mut target = Collection::replacing(tx, &words[1], Set);
+        for (_, member) in scores.into_keys() {
+            target.add(&member).await?;
+        }
+        return target.save().await.map(counted);
+    }
+    let mut members: Vec<Bytes> = scores.into_keys().map(|(_, member)| member).collect();
+    if members.len() as u64 <= ORDERED_MEMBERS_MAX {
+        members.sort_by_cached_key(|member| number::integer(member));
+    }
+    Ok(Reply::Set(members.into_iter().map(Reply::Bulk).collect()))
+}
+
+async fn sintercard(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let split = words[2..].split_at_checked(at_least(1, &words[1], NO_KEYS)? as usize);
+    let (keys, options) = split.ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))?;
+    let mut limit = 0;
+    for option in options.chunks(2) {
+        match option {
+            [name, word] if name.is("limit") => limit = at_least(0, word, NEGATIVE_LIMIT)?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    let mut combination = Combination::new(tx, Intersection, keys, &[Set]).await?;
+    combination.count_max = unless_zero(limit);
+    combination.sift(None).await.map(counted)
+}
+
+async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -> Result<Reply> {
+    let rest = &words[if output == Store { 2 } else { 1 }..];
+    let keys @ 1.. = rest[0].integer()? else {
+        let name = words[0].shown().to_lowercase();
+        return Err(Error::new(format!(
+            "ERR at least 1 input key is needed for '{name}' command"
+        )));
+    };
+    let (keys, options) = rest[1..].split_at_checked(keys as usize).ok_or(Error::SYNTAX)?;
+    let mut combination = Combination::new(tx, operation, keys, &[SortedSet, Set]).await?;
+    combination.read_options(options, output)?;
+    if output == Count {
+        return combination.sift(None).await.map(counted);
+    }
+    let mut sorted = BTreeSet::new();
+    for ((_, member), score) in combination.scores().await? {
+        tx.work(1 + member.len() / 1024).await;
+        sorted.insert((order_of(score), member));
+    }
+    let sorted = sorted
+        .into_iter()
+        .map(|(order, member)| (member, score_of(order)))
+        .collect();
+    if output == List {
+        return Ok(with_scores(sorted, combination.has_scores));
+    }
+    let mut target = Collection::replacing(tx, &words[1], SortedSet);
+    target.fill(sorted).await?;
+    target.save().await.map(counted)
+}
+
+impl<'a> Combination<'a> {
+    async fn new(tx: &'a Tx, operation: Operation, keys: &'a [Bytes], kinds: &[Kind]) -> Result<Self> {
+        let mut inputs = BTreeSet::new();
+        for (index, key) in keys.iter().enumerate() {
+            tx.hold(0)?;
+            let length = Collection::open_any(tx, key, kinds).await?.len();
+            inputs.insert((if operation == Difference { 0 } else { length }, index));
+        }
+        let weights = vec![1.0; keys.len()];
+        Ok(Combination {
+            tx,
+            operation,
+            keys,
+            weights,
+            inputs,
+            aggregate: sum,
+            count_max: u64::MAX,
+            has_scores: false,
+        })
+    }
+
+    fn read_options(&mut self, mut words: &[Bytes], output: Output) -> Result<()> {
+        let is_weighed = self.operation != Difference && output != Count;
+        while let Some(name) = words.split_off_first() {
+            let mut take = |count: usize| words.split_off(..count).ok_or(Error::SYNTAX);
+            if name.is("weights") && is_weighed {
+                let weights = take(self.keys.len())?.iter().map(|weight| number::float(weight));
+                self.weights = weights.collect::<Option<_>>().ok_or(BAD_WEIGHT)?;
+            } else if name.is("aggregate") && is_weighed {
+                self.aggregate = match &take(1)?[0] {
+                    word if word.is("sum") => sum,
+                    word if word.is("min") => f64::min,
+                    word if word.is("max") => f64::max,
+                    _ => return Err(Error::SYNTAX),
+                };
+            } else if name.is("limit") && output == Count {
+                self.count_max = unless_zero(at_least(0, &take(1)?[0], NEGATIVE_LIMIT)?);
+            } else if name.is("withscores") && output == List {
+                self.has_scores = true;
+            } else {
+                return Err(Error::SYNTAX);
+            }
+        }
+        Ok(())
+    }
+
+    async fn scores(&self) -> Result<Scores> {
+        let mut scores = Scores::new();
+        if self.operation != Union {
+            self.sift(Some(&mut scores)).await?;
+            return Ok(scores);
+        }
+        for &(_, index) in &self.inputs {
+            let mut input = self.open(index).await?;
+            for rank in 0..input.len() {
+                let entry = input.member_at(rank).await?;
+                let score = or_zero(self.weights[index] * score_in(&input, &entry));
+                self.add(&mut scores, &input, &entry, score).await?;
+            }
+        }
+        Ok(scores)
+    }
+
+    /// Counts the members of the first input that pass all others, and adds them to `scores`.
+    async fn sift(&self, mut scores: Option<&mut Scores>) -> Result<u64> {
+        let &(_, index) = self.inputs.first().expect("a command names a key");
+        let mut first = self.open(index).await?;
+        let (mut ranks, mut count) = (0..first.len(), 0);
+        while !ranks.is_empty() && count < self.count_max {
+            let mut batch = Vec::new();
+            for rank in ranks.by_ref().take(BATCH_MEMBERS) {
+                let entry = first.member_at(rank).await?;
+                batch.push((or_zero(self.weights[index] * score_in(&first, &entry)), entry));
+            }
+            for &(_, other) in self.inputs.iter().skip(1) {
+                self.sift_through(other, &first, &mut batch).await?;
+            }
+            count += batch.len() as u64;
+            let Some(scores) = &mut scores else { continue };
+            for (score, entry) in batch {
+                self.add(scores, &first, &entry, score).await?;
+            }
+        }
+        Ok(count.min(self.count_max))
+    }
+
+    async fn sift_through(&self, index: usize, first: &Collection<'_>, batch: &mut Vec<(f64, Entry)>) -> Result<()> {
+        let mut input = self.open(index).await?;
+        for (score, entry) in std::mem::take(batch) {
+            match input.find(&first.parts.read(&entry.key).await?).await?.entry {
+                Some(found) if self.operation == Intersection => {
+                    batch.push((
+                        (self.aggregate)(score, self.weights[index] * score_in(&input, &found)),
+                        entry,
+                    ));
+                }
+                None if self.operation == Difference => batch.push((score, entry)),
+                Some(_) | None => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn add(&self, scores: &mut Scores, input: &Collection<'_>, entry: &Entry, score: f64) -> Result<()> {
+        self.tx.work(1).await;
+        let member = (
+            entry.order,
+            Bytes::copy_from_slice(&input.parts.read(&entry.key).await?),
+        );
+        if let Some(total) = scores.get_mut(&member) {
+            *total = (self.aggregate)(*total, score);
+            return Ok(());
+        }
+        scores.insert(member, score);
+        Ok(self.tx.hold(ITEM_BYTES + entry.key.len())?)
+    }
+
+    async fn open(&self, index: usize) -> Result<Collection<'a>> {
+        Collection::open_any(self.tx, &self.keys[index], &[SortedSet, Set]).await
+    }
+}
+
+fn score_in(input: &Collection, entry: &Entry) -> f64 {
+    if input.kind == Set { 1.0 } else { score_of(entry.note) }
+}
+
+fn sum(left: f64, right: f64) -> f64 {
+    or_zero(left + right)
+}
+
+/// Infinity times zero, and infinity minus infinity, count as zero.
+fn or_zero(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}

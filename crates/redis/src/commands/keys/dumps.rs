@@ -1,0 +1,93 @@
+//! DUMP and RESTORE: one key in Redis's own encoding. Redis's MIGRATE sends RESTORE.
+
+use bytes::Bytes;
+use torc_txn::Kind;
+
+use crate::backup::element::Element;
+use crate::backup::reading::all_elements;
+use crate::collection::Collection;
+use crate::commands::backup::import::build;
+use crate::commands::keys::expiry::{Deadline, Unit};
+use crate::commands::keys::generic::arrive;
+use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+use crate::rdb;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("dump", 2, READ, ONE, "generic", dump, "A key's value in Redis's encoding"),
+    spec!("restore", -4, WRITE | GROWS, ONE, "generic", restore, "Makes a key of what DUMP gave: REPLACE ABSTTL"),
+    spec!("restore-asking", -4, WRITE | GROWS, ONE, "server", restore, "RESTORE, as a Redis Cluster sends it"),
+];
+
+async fn dump(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let key = &words[1];
+    if tx.head(key).await?.is_some_and(|head| head.kind == Kind::Hash) {
+        // This removes the fields that have expired.
+        Collection::open(tx, key, Kind::Hash).await?;
+    }
+    match tx.head(key).await? {
+        Some(head) => rdb::dump(head.kind, &all_elements(tx, key, &head).await?).map(Reply::Bulk),
+        None => Ok(Reply::Nil),
+    }
+}
+
+async fn restore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (key, (may_replace, unit)) = (&words[1], options(&words[4..])?);
+    if !may_replace && tx.head(key).await?.is_some() {
+        return Err(Error::fixed("BUSYKEY Target key name already exists."));
+    }
+    let deadline = match words[2].integer()? {
+        ..0 => return Err(Error::fixed("ERR Invalid TTL value, must be >= 0")),
+        0 => None,
+        _ => Some(Deadline::positive(tx, unit, words, 2)?),
+    };
+    let mut elements = Vec::new();
+    let kind = rdb::restore(&words[3], &mut |element| {
+        tx.hold(size_of::<Element>() + element.bytes())?;
+        elements.push(element);
+        Ok(())
+    })?;
+    if elements.is_empty() {
+        return Err(Error::fixed("ERR Bad data format: the value has no elements"));
+    }
+    tx.work(elements.len() / 4).await;
+    build(tx, key, kind, elements, true).await?;
+    let head = tx.head(key).await?.ok_or(Error::DAMAGED)?;
+    arrive(tx, key, &head).await?;
+    if let Some(deadline) = deadline {
+        deadline.apply(tx, key, head).await?;
+    }
+    Ok(Reply::OK)
+}
+
+/// REPLACE, and how the ttl counts. IDLETIME and FREQ are only checked: the key counts as just written.
+fn options(mut words: &[Bytes]) -> Result<(bool, Unit)> {
+    let (mut may_replace, mut unit, mut has_use) = (false, Unit::of_command(b"px"), false);
+    while let Some(name) = words.split_off_first() {
+        if name.is("replace") {
+            may_replace = true;
+        } else if name.is("absttl") {
+            unit = Unit::of_command(b"pxat");
+        } else {
+            let is_known = (name.is("idletime") || name.is("freq")) && !std::mem::replace(&mut has_use, true);
+            match words
+                .split_off_first()
+                .filter(|_| is_known)
+                .ok_or(Error::SYNTAX)?
+                .integer()?
+            {
+                ..0 | 256.. if name.is("freq") => {
+                    return Err(Error::fixed("ERR Invalid FREQ value, must be >= 0 and <= 255"));
+                }
+                ..0 => return Err(Error::fixed("ERR Invalid IDLETIME value, must be >= 0")),
+                _ => {}
+            }
+        }
+    }
+    Ok((may_replace, unit))
+}

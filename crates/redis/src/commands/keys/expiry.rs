@@ -1,0 +1,191 @@
+//! EXPIRE, TTL and related commands. An absolute time becomes a ttl at once, so later jumps of the wall clock move no
+//! expiry.
+
+use bytes::Bytes;
+use torc_txn::{Expiry, Head};
+
+use crate::execution::flags::{FAST, NO_SCRIPT, READ, WRITE};
+use crate::execution::spec::{NONE, Need, ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::limits::EXPIRY_HELD_MS_MAX;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("expire", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in seconds from now: NX XX GT LT"),
+    spec!("expireat", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in seconds since 1970"),
+    spec!("expiretime", 2, READ | FAST, ONE, "generic", ttl, "When a key expires, in seconds since 1970"),
+    spec!("persist", 2, WRITE | FAST, ONE, "generic", persist, "Takes the expiry away"),
+    spec!("pexpire", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in milliseconds from now"),
+    spec!("pexpireat", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in milliseconds since 1970"),
+    spec!("pexpiretime", 2, READ | FAST, ONE, "generic", ttl, "When a key expires, in milliseconds since 1970"),
+    spec!("pttl", 2, READ | FAST, ONE, "generic", ttl, "Milliseconds until a key expires"),
+    spec!("ttl", 2, READ | FAST, ONE, "generic", ttl, "Seconds until a key expires"),
+    spec!("torc.holdexpiry", 2, WRITE | FAST | NO_SCRIPT, NONE, "torc", hold, "Holds all expiry for some milliseconds")
+        .needing(Need::Manage),
+];
+
+/// How a command counts time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Unit {
+    ms: i64,
+    /// It counts from 1970, not from now.
+    is_date: bool,
+}
+
+impl Unit {
+    /// The name says it: `P...` counts milliseconds, `...AT` and `...TIME` count from 1970.
+    pub(crate) fn of_command(name: &[u8]) -> Self {
+        let ends_with = |end: &str| name[name.len().saturating_sub(end.len())..].is(end);
+        Self {
+            ms: if name[..1].is("p") { 1 } else { 1000 },
+            is_date: ends_with("at") || ends_with("time"),
+        }
+    }
+
+    pub(crate) fn of_option(word: &[u8]) -> Option<Self> {
+        ["ex", "px", "exat", "pxat"]
+            .iter()
+            .any(|option| word.is(option))
+            .then(|| Self::of_command(word))
+    }
+
+    /// The number at `words[at]` in milliseconds. Its date must fit 64 bits.
+    pub(crate) fn parse(self, tx: &Tx, words: &[Bytes], at: usize) -> Result<i64> {
+        let fits = |ms: &i64| self.is_date || ms.checked_add_unsigned(tx.moment().wall_ms).is_some();
+        words[at]
+            .integer()?
+            .checked_mul(self.ms)
+            .filter(fits)
+            .ok_or_else(|| invalid_time(words))
+    }
+
+    /// Milliseconds in this unit, rounded up.
+    pub(crate) fn count(self, ms: u64) -> u64 {
+        ms.div_ceil(self.ms as u64)
+    }
+
+    /// The milliseconds of an expiry, counted from where this unit counts.
+    pub(crate) fn measure(self, tx: &Tx, expiry: Expiry) -> u64 {
+        if self.is_date {
+            expiry.wall_ms
+        } else {
+            expiry.at_ms.saturating_sub(tx.moment().time_ms)
+        }
+    }
+}
+
+/// When a client wants a key to end.
+#[derive(Clone, Copy)]
+pub(crate) enum Deadline {
+    Past,
+    At(Expiry),
+}
+
+impl Deadline {
+    /// The time at `words[at]`, which must be above 0.
+    pub(crate) fn positive(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<Self> {
+        match unit.parse(tx, words, at)? {
+            ..=0 => Err(invalid_time(words)),
+            ms => Ok(Self::new(tx, unit, ms)),
+        }
+    }
+
+    pub(crate) fn new(tx: &Tx, unit: Unit, ms: i64) -> Self {
+        match ms.saturating_sub_unsigned(if unit.is_date { tx.moment().wall_ms } else { 0 }) {
+            ..=0 if !tx.keeps_expired() => Self::Past,
+            ttl_ms => Self::At(tx.expiry_in(ttl_ms.max(0) as u64)),
+        }
+    }
+
+    pub(crate) async fn apply(self, tx: &Tx, key: &[u8], mut head: Head) -> Result<()> {
+        let Self::At(expiry) = self else {
+            return Ok(tx.remove(key).await.map(drop)?);
+        };
+        head.expiry = Some(expiry);
+        Ok(tx.put_head(key, &head).await?)
+    }
+}
+
+pub(crate) fn invalid_time(words: &[Bytes]) -> Error {
+    Error::new(format!(
+        "ERR invalid expire time in '{}' command",
+        words[0].shown().to_lowercase()
+    ))
+}
+
+/// Which of NX, XX, GT and LT are given.
+pub(crate) fn conditions(words: &[Bytes]) -> Result<[bool; 4]> {
+    let mut given = [false; 4];
+    for word in words {
+        let place = ["nx", "xx", "gt", "lt"].iter().position(|option| word.is(option));
+        given[place.ok_or_else(|| Error::new(format!("ERR Unsupported option {}", word.shown())))?] = true;
+    }
+    match given {
+        [true, xx, gt, lt] if xx || gt || lt => Err(Error::fixed(
+            "ERR NX and XX, GT or LT options at the same time are not compatible",
+        )),
+        [_, _, true, true] => Err(Error::fixed(
+            "ERR GT and LT options at the same time are not compatible",
+        )),
+        _ => Ok(given),
+    }
+}
+
+/// True if the conditions don't let `ms` replace an expiry.
+pub(crate) fn is_refused([nx, xx, gt, lt]: [bool; 4], ms: i64, old_ms: Option<u64>) -> bool {
+    match old_ms.map(|old_ms| i128::from(ms).cmp(&old_ms.into())) {
+        Some(order) => nx || (gt && order.is_le()) || (lt && order.is_ge()),
+        None => xx || gt,
+    }
+}
+
+/// `milliseconds`
+async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let too_long = || {
+        Error::new(format!(
+            "ERR expiry can be held for up to {EXPIRY_HELD_MS_MAX} ms at a time"
+        ))
+    };
+    let ms = u64::try_from(words[1].integer()?)
+        .ok()
+        .filter(|ms| *ms <= EXPIRY_HELD_MS_MAX);
+    tx.check_members("holding expiry")?;
+    tx.hold_expiry(ms.ok_or_else(too_long)?)?;
+    Ok(Reply::OK)
+}
+
+async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let conditions = conditions(&words[3..])?;
+    let unit = Unit::of_command(&words[0]);
+    let ms = unit.parse(tx, words, 2)?;
+    let Some(head) = tx.head(&words[1]).await? else {
+        return Ok(Reply::flag(false));
+    };
+    let is_refused = is_refused(conditions, ms, head.expiry.map(|old| unit.measure(tx, old)));
+    if !is_refused {
+        Deadline::new(tx, unit, ms).apply(tx, &words[1], head).await?;
+    }
+    Ok(Reply::flag(!is_refused))
+}
+
+async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let unit = Unit::of_command(&words[0]);
+    Ok(match tx.head(&words[1]).await?.map(|head| head.expiry) {
+        None => Reply::Integer(-2),
+        Some(None) => Reply::Integer(-1),
+        Some(Some(expiry)) => {
+            Reply::unsigned(unit.measure(tx, expiry).saturating_add(unit.ms as u64 / 2) / unit.ms as u64)
+        }
+    })
+}
+
+async fn persist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let Some(head) = tx.head(&words[1]).await?.filter(|head| head.expiry.is_some()) else {
+        return Ok(Reply::flag(false));
+    };
+    tx.put_head(&words[1], &Head { expiry: None, ..head }).await?;
+    Ok(Reply::flag(true))
+}

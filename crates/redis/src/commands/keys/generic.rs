@@ -1,0 +1,203 @@
+//! Commands for keys of any type.
+
+use bytes::Bytes;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::ELEMENT_PREFIX_BYTES;
+use torc_txn::{Head, Kind, Walk};
+
+use crate::collection::Collection;
+use crate::collection::trims::has_body_apart;
+use crate::commands::subcommands::{help, subcommand};
+use crate::execution::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
+use crate::execution::spec::{ALL, ONE, SECOND, Spec, TWO, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key: DB REPLACE"),
+    spec!("del", -2, WRITE, ALL, "generic", del, "Deletes keys; answers how many were there"),
+    spec!("exists", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
+    spec!("object", -2, READ, SECOND, "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
+    spec!("rename", 3, WRITE, TWO, "generic", rename, "Gives a key another name"),
+    spec!("renamenx", 3, WRITE | FAST, TWO, "generic", renamenx, "Gives a key a name that no key has"),
+    spec!("touch", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
+    spec!("type", 2, READ | FAST, ONE, "generic", kind, "The type of a key, or none"),
+    spec!("unlink", -2, WRITE | FAST, ALL, "generic", del, "DEL by another name"),
+    spec!("torc.revision", 2, READ | FAST, ONE, "torc", revision, "The revision of a key: its ETag, or a lock's token"),
+    spec!("torc.watch", -2, READ | FAST | NO_SCRIPT, ALL, "torc", watch, "The revision of the bucket; WATCH uses it"),
+];
+
+/// What TYPE answers.
+pub fn type_name(kind: Kind) -> &'static str {
+    ["string", "hash", "list", "set", "zset", "stream"][kind as usize]
+}
+
+async fn del(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut count = 0;
+    for key in &words[1..] {
+        count += usize::from(tx.remove(key).await?);
+    }
+    Ok(Reply::count(count))
+}
+
+async fn exists(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut count = 0;
+    for key in &words[1..] {
+        count += usize::from(tx.head(key).await?.is_some());
+    }
+    Ok(Reply::count(count))
+}
+
+async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::status(
+        tx.head(&words[1]).await?.map_or("none", |head| type_name(head.kind)),
+    ))
+}
+
+async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    Ok(tx
+        .head(&words[1])
+        .await?
+        .map_or(Reply::Nil, |head| Reply::unsigned(head.revision)))
+}
+
+async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    // Keys that have expired are deleted now. Later, their deletion would look like a change.
+    exists(tx, words).await?;
+    let revisions = Vec::from_iter(words[1..].iter().map(|key| Reply::unsigned(tx.revision_for(key))));
+    Ok(if revisions.iter().all(|revision| *revision == revisions[0]) {
+        revisions[0].clone()
+    } else {
+        Reply::Array(revisions)
+    })
+}
+
+async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let head = tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
+    if !tx.shares_ids(&words[1], &words[2]) {
+        let copy = duplicate(tx, &words[1], head, &words[2]).await?;
+        tx.remove(&words[1]).await?;
+        arrive_from(tx, &words[1], &words[2], &copy).await?;
+    } else if words[1] != words[2] {
+        tx.detach(&words[1], &head);
+        arrive(tx, &words[2], &head).await?;
+    }
+    Ok(Reply::OK)
+}
+
+async fn renamenx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
+    let is_free = tx.head(&words[2]).await?.is_none();
+    if is_free {
+        rename(tx, words).await?;
+    }
+    Ok(Reply::flag(is_free))
+}
+
+async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut options = words[3..].iter();
+    match options.find(|word| !word.is("replace")) {
+        Some(word) if word.is("db") => {
+            options.next().ok_or(Error::SYNTAX)?.integer()?;
+            return Err(Error::fixed(
+                "ERR a transaction or script can't copy to another database; send COPY by itself",
+            ));
+        }
+        Some(_) => return Err(Error::SYNTAX),
+        None if words[1] == words[2] => return Err(Error::fixed("ERR source and destination objects are the same")),
+        None => {}
+    }
+    let Some(head) = tx.head(&words[1]).await? else {
+        return Ok(Reply::flag(false));
+    };
+    if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
+        return Ok(Reply::flag(false));
+    }
+    let copy = duplicate(tx, &words[1], head, &words[2]).await?;
+    arrive_from(tx, &words[1], &words[2], &copy).await?;
+    Ok(Reply::flag(true))
+}
+
+/// A head for another key, with copies of the further records.
+async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Result<Head> {
+    if let Some(expiry) = &mut head.expiry {
+        expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
+    }
+    if has_body_apart(&head) {
+        let mut collection = Collection::open(tx, source, head.kind).await?;
+        (head.id, head.body) = collection.duplicate(key).await?;
+    } else if let Some(id) = &mut head.id {
+        let mut walk = Walk::under(tx.name(*id, &[]), PAGE_RECORDS_MAX);
+        *id = tx.new_id(key);
+        while let Some((name, record)) = walk.next(tx).await {
+            tx.put(tx.name(*id, &[&name[ELEMENT_PREFIX_BYTES..]]), record);
+        }
+    }
+    Ok(head)
+}
+
+/// [`arrive`] for the copy of a key that may lie in another group.
+async fn arrive_from(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
+    arrive(tx, key, head).await?;
+    if head.kind == Kind::Hash {
+        Box::pin(Collection::retime_fields(tx, source, key)).await?;
+    }
+    Ok(())
+}
+
+/// Puts a whole value at a key, and wakes the clients that wait there.
+pub(crate) async fn arrive(tx: &Tx, key: &Bytes, head: &Head) -> Result<()> {
+    if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
+        tx.signal(head.kind, key);
+    }
+    tx.put_head(key, head).await?;
+    if head.kind == Kind::Hash {
+        Collection::open_as_stored(tx, key, &[Kind::Hash])
+            .await?
+            .enter_in_index();
+    }
+    Ok(())
+}
+
+async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let name = subcommand(
+        words,
+        &[
+            ("encoding", 3),
+            ("refcount", 3),
+            ("idletime", 3),
+            ("freq", 3),
+            ("help", 2),
+        ],
+    )?;
+    let Some(key) = words.get(2) else {
+        return Ok(help(&[
+            "OBJECT <subcommand> <key>. Subcommands are:",
+            "ENCODING <key>",
+            "REFCOUNT <key>",
+        ]));
+    };
+    match (tx.head(key).await?, name) {
+        (None, _) => Ok(Reply::Nil),
+        (Some(head), "encoding") => Ok(Reply::bulk(encoding(&head))),
+        (Some(_), "refcount") => Ok(Reply::Integer(1)),
+        (Some(_), _) => Err(Error::fixed("ERR Torc does not store when or how often a key is used")),
+    }
+}
+
+/// `listpack` says that a collection lies in its head.
+fn encoding(head: &Head) -> &'static str {
+    match (head.kind, head.id) {
+        (Kind::String, _) if head.body.integer().is_ok() => "int",
+        (Kind::String, _) if head.body.len() <= 44 => "embstr",
+        (Kind::String, _) => "raw",
+        (Kind::Stream, _) => "stream",
+        (Kind::List, _) => "quicklist",
+        (Kind::Hash | Kind::Set | Kind::SortedSet, None) => "listpack",
+        (Kind::Hash | Kind::Set, Some(_)) => "hashtable",
+        (Kind::SortedSet, Some(_)) => "skiplist",
+    }
+}

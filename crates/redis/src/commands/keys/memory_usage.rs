@@ -1,0 +1,65 @@
+//! MEMORY USAGE. Torc keeps no key in memory, so it answers the bytes of the key's records before compression.
+
+use bytes::Bytes;
+use torc_txn::Kind;
+
+use crate::collection::Collection;
+use crate::commands::arguments::unless_zero;
+use crate::commands::subcommands::{help, subcommand};
+use crate::execution::flags::READ;
+use crate::execution::spec::{SECOND, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("memory", -2, READ, SECOND, "server", memory, "USAGE: about how many bytes a key takes on a replica's disk"),
+];
+
+/// What the store adds to a head: the rest of its name, its revision, and a checksum.
+const HEAD_BYTES: u64 = 40;
+/// What an entry has beside its key and value.
+const ENTRY_BYTES: u64 = 12;
+const SAMPLES: u64 = 5;
+
+async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    subcommand(words, &[("usage", -3), ("help", 2)])?;
+    let (key, samples) = match &words[2..] {
+        [] => {
+            return Ok(help(&[
+                "MEMORY USAGE key [SAMPLES count]: the bytes of a key; 0 samples measure all elements",
+            ]));
+        }
+        [key] => (key, SAMPLES),
+        [key, name, count] if name.is("samples") => (
+            key,
+            unless_zero(count.integer()?.try_into().map_err(|_| Error::SYNTAX)?),
+        ),
+        _ => return Err(Error::SYNTAX),
+    };
+    let Some(head) = tx.head(key).await? else {
+        return Ok(Reply::Nil);
+    };
+    let mut bytes = HEAD_BYTES + key.len() as u64;
+    if head.kind == Kind::String || head.id.is_none() {
+        return Ok(Reply::unsigned(bytes + head.body.len() as u64));
+    }
+    let mut collection = Collection::open(tx, key, head.kind).await?;
+    // Trimmed members are left out, as trimmed elements are.
+    let length_max = if head.kind == Kind::SortedSet {
+        collection.len()
+    } else {
+        u64::MAX
+    };
+    for tree in [&mut collection.sequence, &mut collection.members] {
+        let (length, mut sampled) = (tree.len().min(length_max), 0);
+        let count = samples.min(length);
+        for sample in 0..count {
+            sampled += ENTRY_BYTES + tree.at(sample * (length / count)).await?.bytes() as u64;
+        }
+        bytes += (u128::from(sampled) * u128::from(length) / u128::from(count.max(1))) as u64;
+    }
+    Ok(Reply::unsigned(bytes))
+}

@@ -1,0 +1,191 @@
+//! Listing keys. Heads lie in the order of a hash of their keys, and a cursor is such a hash. So a cursor works at
+//! every leader, and a scan names each key that exists all along exactly once.
+
+use bytes::Bytes;
+use torc_txn::kv::ListedPage;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::{self, Name, PLACES};
+use torc_txn::slots::{SLOTS, SlotRange};
+use torc_txn::{Head, Job, Range};
+
+use crate::commands::keys::generic::type_name;
+use crate::execution::flags::READ;
+use crate::execution::spec::{NONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::jobs::encoding::RedisJob;
+use crate::protocol::caller::Caller;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+/// In a split bucket a key's place begins with its slot.
+const PLACES_OF_SLOT: u64 = PLACES / SLOTS as u64;
+/// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
+const RANDOM_AMONG: u32 = 16;
+/// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket
+/// waits.
+const RANDOM_PAGES: usize = 4;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("keys", 2, READ, NONE, "generic", keys, "All keys that match a pattern"),
+    spec!("randomkey", 1, READ, NONE, "generic", randomkey, "A key by chance"),
+    spec!("scan", -2, READ, NONE, "generic", scan, "Keys, a page at a time: MATCH COUNT TYPE"),
+];
+
+#[derive(Default)]
+struct Listing<'a> {
+    pattern: Option<&'a [u8]>,
+    kind: Option<&'a [u8]>,
+    found: Vec<Reply>,
+    /// The cursor of a SCAN that can't delete expired keys. It ends before the first, whose group runs the next call.
+    ends_at_expired_after: Option<u64>,
+    /// It takes in no further slots: a group that gave the job up would not delete the key either.
+    has_met_expired: bool,
+}
+
+impl Listing<'_> {
+    /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
+    async fn go_on(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
+        if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
+            return Ok(0);
+        }
+        let (mut next, mut seen) = (cursor, 0);
+        loop {
+            (next, seen) = self.read_page(tx, next, seen, count).await?;
+            let done = SlotRange {
+                first: (cursor / PLACES_OF_SLOT) as u16,
+                end: (next / PLACES_OF_SLOT) as u16,
+            };
+            // In a split bucket a page also ends where the job's slots or a group's do.
+            let is_cut_short = seen < count && next < PLACES && next.is_multiple_of(PLACES_OF_SLOT);
+            let is_next_silent = || tx.is_passing() && !tx.can_reach(done.end);
+            if !is_cut_short || self.has_met_expired || is_next_silent() || !tx.may_list_on(done, seen, count)? {
+                return Ok(next % PLACES);
+            }
+        }
+    }
+
+    /// Answers the place at which the page ends, and how many of `count` keys have been seen by then.
+    async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<(u64, u32)> {
+        let (mut start, end) = tx.heads_from(cursor);
+        let records_max = count - seen + 1;
+        loop {
+            let page = tx.scan(Range::forwards(start, end.clone(), records_max)).await;
+            start = page.next.unwrap_or_else(|| end.clone());
+            let mut next = if start < end {
+                names::split_head(&start).ok_or(Error::DAMAGED)?.0
+            } else {
+                PLACES
+            };
+            if let Some(place) = self.first_expired(tx, &page.records).filter(|place| *place < next) {
+                (next, self.has_met_expired) = (place, true);
+            }
+            for (name, record) in &page.records {
+                // Keys of one hash are answered together, because no cursor lies between them.
+                if let Some((place, key)) = names::split_head(name)
+                    && (place < next || next == cursor)
+                {
+                    seen += 1;
+                    self.look_at(tx, &key, record).await?;
+                }
+            }
+            if next > cursor {
+                return Ok((next, seen));
+            }
+        }
+    }
+
+    /// The place of the first expired key before which the listing is to end.
+    fn first_expired(&self, tx: &Tx, records: &[(Name, Bytes)]) -> Option<u64> {
+        let (after, time_ms) = (self.ends_at_expired_after?, tx.moment().time_ms);
+        let is_expired = |record: &Bytes| Head::decode(record).is_some_and(|head| head.is_expired(time_ms));
+        let expired = records.iter().filter(|(_, record)| is_expired(record));
+        let mut places = expired.filter_map(|(name, _)| Some(names::split_head(name)?.0));
+        places.find(|place| *place > after)
+    }
+
+    async fn look_at(&mut self, tx: &Tx, key: &[u8], record: &Bytes) -> Result<()> {
+        if let Some(pattern) = self.pattern
+            && !tx.matches(pattern, key).await
+        {
+            return Ok(());
+        }
+        let head = tx.meet(key, record)?;
+        self.has_met_expired |= head.is_none() && !tx.is_coordinated();
+        let head = head.filter(|head| !tx.hides(head));
+        if head.is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind)))) {
+            tx.hold(key.len())?;
+            self.found.push(Reply::Bulk(Bytes::copy_from_slice(key)));
+        }
+        Ok(())
+    }
+}
+
+/// See [`Language::listed_page`](torc_txn::Language::listed_page).
+pub(crate) fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
+    let mut commands = job.commands();
+    let words = commands.next().filter(|_| commands.next().is_none())?;
+    let (name, arguments) = words.split_first()?;
+    match (Caller::name_in(name), arguments) {
+        (name, [cursor, ..]) if name.is("scan") => {
+            let cursor = number::cursor(cursor).filter(|cursor| *cursor < PLACES)?;
+            Some(ListedPage::Scan((cursor / PLACES_OF_SLOT) as u16))
+        }
+        (name, []) if name.is("torc.keyspace") => Some(ListedPage::Statistics),
+        _ => None,
+    }
+}
+
+async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let cursor = number::cursor(&words[1]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let (mut listing, mut count) = (Listing::default(), 10);
+    for option in words[2..].chunks(2) {
+        match option {
+            [name, pattern] if name.is("match") => listing.pattern = Some(pattern),
+            [name, kind] if name.is("type") => listing.kind = Some(kind),
+            [name, number] if name.is("count") && number.integer()? > 0 => count = number.integer()?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    listing.ends_at_expired_after = tx.is_passing().then_some(cursor);
+    let next = listing
+        .go_on(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
+        .await?;
+    Ok(Reply::Array(vec![
+        Reply::bulk(next.to_string()),
+        Reply::Array(listing.found),
+    ]))
+}
+
+async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    tx.need_survey()?;
+    let mut listing = Listing {
+        pattern: Some(&words[1]),
+        ..Listing::default()
+    };
+    let mut cursor = 0;
+    loop {
+        cursor = listing.go_on(tx, cursor, PAGE_RECORDS_MAX).await?;
+        if cursor == 0 {
+            return Ok(Reply::Array(listing.found));
+        }
+    }
+}
+
+async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    tx.need_survey()?;
+    let (mut listing, mut pages) = (Listing::default(), 0);
+    for mut cursor in [tx.random() % PLACES, 0] {
+        while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {
+            pages += 1;
+            cursor = listing.go_on(tx, cursor, RANDOM_AMONG).await?;
+            if cursor == 0 {
+                break;
+            }
+        }
+    }
+    let place = (tx.random() as usize).checked_rem(listing.found.len());
+    Ok(place.map_or(Reply::Nil, |place| listing.found.swap_remove(place)))
+}

@@ -1,0 +1,222 @@
+//! The commands that make consumer groups, deliver entries to their consumers, and acknowledge them.
+
+use bytes::Bytes;
+use torc_txn::Kind::Stream;
+
+use crate::collection::Collection;
+use crate::collection::groups::{Consumer, Group};
+use crate::collection::stream_id::Id;
+use crate::commands::collections::counted;
+use crate::commands::streams::info::Counts;
+use crate::commands::streams::read::{Request, entry, rank_of};
+use crate::commands::subcommands::{help, subcommand};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+/// Every new entry wakes all consumers that wait. One that gets nothing notes no more often that it was seen.
+const SEEN_MS: u64 = 1_000;
+const SUBCOMMANDS: &[(&str, i8)] = &[
+    ("create", -5),
+    ("setid", -5),
+    ("destroy", 4),
+    ("createconsumer", 5),
+    ("delconsumer", 5),
+    ("help", 2),
+];
+const HELP: &[&str] = &[
+    "XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count]: makes a group that begins after an id",
+    "XGROUP SETID key group id|$ [ENTRIESREAD count]: lets a group go on after another id",
+    "XGROUP DESTROY key group: removes a group",
+    "XGROUP CREATECONSUMER key group consumer: adds a consumer",
+    "XGROUP DELCONSUMER key group consumer: removes a consumer with its pending entries",
+];
+const NO_KEY: Error = Error::fixed(
+    "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option \
+     to create an empty stream automatically.",
+);
+const NO_NEWEST: Error = Error::fixed(
+    "ERR The $ ID is meaningless in the context of XREADGROUP: use > for new entries, or an id for the consumer's \
+     pending ones",
+);
+
+pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let name = subcommand(words, SUBCOMMANDS)?;
+    let [_, _, key, group_name, rest @ ..] = words else {
+        return Ok(help(HELP));
+    };
+    let (may_create, entries_read) = options(name, rest.get(1..).unwrap_or_default())?;
+    if tx.moment().is_full && name.starts_with("create") {
+        return Err(Error::FULL);
+    }
+    let mut stream = Collection::open(tx, key, Stream).await?;
+    if !stream.exists() && !may_create {
+        return Err(NO_KEY);
+    }
+    let entries_read = entries_read.map(|count| count.min(stream.history.added));
+    let newest = Id(stream.serial);
+    let last = || match &rest[0][..] {
+        b"$" => Ok(newest),
+        b"-" if name == "setid" => Ok(Id(0)),
+        b"+" if name == "setid" => Ok(Id::MAX),
+        id => Id::parse(id, 0),
+    };
+    let reply = match (name, stream.group(group_name).await?) {
+        ("create", None) => stream
+            .add_group(group_name, last()?, entries_read)
+            .await
+            .map(|()| Reply::OK)?,
+        ("create", Some(_)) => return last().and(Err(Error::fixed("BUSYGROUP Consumer Group name already exists"))),
+        ("destroy", None) => Reply::flag(false),
+        ("destroy", Some(group)) => stream.remove_group(&group).await.map(|()| Reply::flag(true))?,
+        (_, None) => return Err(no_group(key, group_name)),
+        ("setid", Some(mut group)) => {
+            (group.last, group.entries_read) = (last()?, entries_read);
+            stream.put_group(&group).await.map(|()| Reply::OK)?
+        }
+        (_, Some(group)) => match (name, stream.consumer(&group, &rest[0]).await?) {
+            ("createconsumer", None) => stream.join(&group, &rest[0]).await.map(|_| Reply::flag(true))?,
+            ("delconsumer", Some(consumer)) => counted(stream.remove_consumer(&group, &consumer).await?),
+            _ => Reply::flag(false),
+        },
+    };
+    stream.save().await?;
+    if matches!(name, "destroy" | "setid") {
+        // Those who wait get an error, or older entries.
+        tx.signal(Stream, key);
+    }
+    Ok(reply)
+}
+
+/// MKSTREAM and ENTRIESREAD.
+fn options(subcommand: &str, mut words: &[Bytes]) -> Result<(bool, Option<u64>)> {
+    let (mut may_create, mut entries_read) = (false, None);
+    while let Some(name) = words.split_off_first() {
+        if name.is("mkstream") && subcommand == "create" {
+            may_create = true;
+        } else if let Some(count) = words.split_off_first().filter(|_| name.is("entriesread")) {
+            entries_read = match count.integer()? {
+                ..-1 => return Err(Error::fixed("ERR value for ENTRIESREAD must be positive or -1")),
+                count => count.try_into().ok(),
+            };
+        } else {
+            return Err(Error::SYNTAX);
+        }
+    }
+    Ok((may_create, entries_read))
+}
+
+pub(super) fn no_group(key: &[u8], group: &[u8]) -> Error {
+    Error::new(format!(
+        "NOGROUP No such consumer group '{}' for key name '{}'",
+        group.shown(),
+        key.shown()
+    ))
+}
+
+/// A stream and one of its groups. `context` ends the error for either that is missing.
+pub(super) async fn open<'a>(
+    tx: &'a Tx,
+    key: &'a Bytes,
+    name: &Bytes,
+    context: &str,
+) -> Result<(Collection<'a>, Group)> {
+    let mut stream = Collection::open(tx, key, Stream).await?;
+    let missing = || {
+        format!(
+            "NOGROUP No such key '{}' or consumer group '{}'{context}",
+            key.shown(),
+            name.shown()
+        )
+    };
+    let group = stream.group(name).await?.ok_or_else(|| Error::new(missing()))?;
+    Ok((stream, group))
+}
+
+pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let request = Request::parse(words)?;
+    let (group, consumer) = request
+        .group
+        .ok_or(Error::fixed("ERR Missing GROUP option for XREADGROUP"))?;
+    request.check_keys()?;
+    let (mut found, now_ms) = (Vec::new(), tx.moment().wall_ms);
+    for (key, id) in request.keys.iter().zip(request.ids) {
+        let (mut stream, mut group) = open(tx, key, group, " in XREADGROUP with GROUP option").await?;
+        let mut consumer = stream.join(&group, consumer).await?;
+        let entries = match &id[..] {
+            b">" => deliver(&mut stream, &mut group, &mut consumer, &request).await?,
+            b"$" => return Err(NO_NEWEST),
+            id => Some(deliver_again(&mut stream, &group, &consumer, Id::parse(id, 0)?, request.count).await?),
+        };
+        if entries.is_some() || request.wait_ms.is_none() || now_ms.abs_diff(consumer.seen_ms) >= SEEN_MS {
+            consumer.seen_ms = now_ms;
+            stream.put_consumer(&group, &consumer).await?;
+        }
+        stream.save().await?;
+        tx.hold(key.len())?;
+        found.extend(entries.map(|entries| (Reply::Bulk(key.clone()), Reply::Array(entries))));
+    }
+    request.answer(tx, found).await
+}
+
+/// The entries that the group has not delivered yet, if there are any.
+async fn deliver(
+    stream: &mut Collection<'_>,
+    group: &mut Group,
+    consumer: &mut Consumer,
+    request: &Request<'_>,
+) -> Result<Option<Vec<Reply>>> {
+    let newer = stream.sequence.rank(&group.last.after()).await?..stream.len();
+    if newer.is_empty() {
+        return Ok(None);
+    }
+    let (mut entries, counts, now_ms) = (Vec::new(), Counts::of(stream).await?, stream.tx.moment().wall_ms);
+    for rank in newer.take(request.count as usize) {
+        let (id, reply) = entry(stream, rank).await?;
+        (group.entries_read, group.last) = (counts.read_after(group, id), id);
+        if !request.is_unacknowledged {
+            stream.assign(group, consumer, id, now_ms, 1).await?;
+            consumer.active_ms = Some(now_ms);
+        }
+        entries.push(reply);
+    }
+    stream.put_group(group).await?;
+    Ok(Some(entries))
+}
+
+/// The consumer's pending entries after an id. Of one that was deleted only the id is left.
+async fn deliver_again(
+    stream: &mut Collection<'_>,
+    group: &Group,
+    consumer: &Consumer,
+    mut after: Id,
+    count: u64,
+) -> Result<Vec<Reply>> {
+    let (mut entries, now_ms) = (Vec::new(), stream.tx.moment().wall_ms);
+    while let Some(from) = after.next().filter(|_| (entries.len() as u64) < count)
+        && let Some(pending) = stream.next_pending(group, consumer.pending(), from).await?
+    {
+        after = pending.id;
+        if let Some(rank) = rank_of(stream, after).await? {
+            entries.push(entry(stream, rank).await?.1);
+            stream
+                .assign(group, consumer, after, now_ms, pending.deliveries.saturating_add(1))
+                .await?;
+        } else {
+            stream.tx.hold(size_of::<[Reply; 3]>())?;
+            entries.push(Reply::Array(vec![after.reply(), Reply::NilArray]));
+        }
+    }
+    Ok(entries)
+}
+
+pub(crate) async fn xack(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (mut stream, mut count) = (Collection::open(tx, &words[1], Stream).await?, 0);
+    if let Some(group) = stream.group(&words[2]).await? {
+        for word in &words[3..] {
+            count += u64::from(stream.acknowledge(&group, Id::parse(word, 0)?).await?);
+        }
+    }
+    stream.save().await.map(|_| counted(count))
+}

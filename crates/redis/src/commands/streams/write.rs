@@ -1,0 +1,205 @@
+//! The commands that change a stream.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use torc_txn::Kind::Stream;
+use torc_txn::codec::put_bytes;
+
+use crate::collection::Collection;
+use crate::collection::stream_id::Id;
+use crate::commands::arguments::unless_zero;
+use crate::commands::collections::counted;
+use crate::commands::streams::read::rank_of;
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+/// With `~`, entries go in blocks of this many, and at most 100 blocks at a time. These are Redis's defaults.
+pub(super) const BLOCK_ENTRIES: u64 = 100;
+
+const ID_TOO_LOW: Error =
+    Error::fixed("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+const NO_ID_LEFT: Error = Error::fixed("ERR The stream has exhausted the last possible ID, unable to add more items");
+const TWO_RULES: Error = Error::fixed("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+
+#[derive(Default)]
+struct Options {
+    kept: Option<Kept>,
+    is_rough: bool,
+    limit: Option<u64>,
+    must_exist: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Kept {
+    Newest(u64),
+    From(Id),
+}
+
+pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (options, rest) = Options::parse(words)?;
+    let allowed = rest
+        .first()
+        .map(|id| allowed_ids(id, tx.moment().wall_ms))
+        .transpose()?;
+    options.check()?;
+    let allowed = allowed.filter(|_| rest.len() >= 3 && rest.len() % 2 == 1);
+    let allowed = allowed.ok_or_else(|| Error::arity("xadd"))?;
+    if *allowed.end() == Id(0) {
+        return Err(Error::fixed("ERR The ID specified in XADD must be greater than 0-0"));
+    }
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    if options.must_exist && !stream.exists() {
+        return Ok(Reply::Nil);
+    }
+    let id = Id(stream.serial.checked_add(1).ok_or(NO_ID_LEFT)?).max(*allowed.start());
+    if !allowed.contains(&id) {
+        return Err(ID_TOO_LOW);
+    }
+    tx.check_value(rest[1..].iter().map(Bytes::len).sum())?;
+    let mut fields = Vec::new();
+    rest[1..].iter().for_each(|word| put_bytes(&mut fields, word));
+    let entry = id.entry(stream.parts.keep(&fields.into())?);
+    stream.sequence.insert(stream.len(), entry).await?;
+    stream.serial = id.0;
+    stream.history.added = (stream.history.added + 1).min(i64::MAX as u64);
+    options.trim(&mut stream).await?;
+    stream.save().await?;
+    // Readers wake even if the stream is no longer than before.
+    tx.signal(Stream, &words[1]);
+    Ok(id.reply())
+}
+
+pub(crate) async fn xtrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (options, []) = Options::parse(words)? else {
+        return Err(Error::SYNTAX);
+    };
+    if options.kept.is_none() && options.limit.unwrap_or(0) == 0 {
+        return Err(Error::fixed(
+            "ERR syntax error, XTRIM must be called with a trimming strategy",
+        ));
+    }
+    options.check()?;
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    let before = stream.len();
+    options.trim(&mut stream).await?;
+    Ok(counted(before - stream.save().await?))
+}
+
+pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    if !stream.exists() {
+        return Ok(counted(0));
+    }
+    let before = stream.len();
+    for word in &words[2..] {
+        let id = Id::parse(word, 0)?;
+        if let Some(rank) = rank_of(&mut stream, id).await? {
+            stream.remove_at(rank).await?;
+            stream.history.deleted_max = stream.history.deleted_max.max(id.0);
+        }
+    }
+    Ok(counted(before - stream.save().await?))
+}
+
+pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let refuse = |why: &str| Err(Error::new(format!("ERR The {why}")));
+    let (id, mut added, mut deleted_max) = (Id::parse(&words[2], 0)?, None, Id(0));
+    for option in words[3..].chunks(2) {
+        match option {
+            [name, count] if name.is("entriesadded") => {
+                let negative = |_| Error::fixed("ERR entries_added must be positive");
+                added = Some(u64::try_from(count.integer()?).map_err(negative)?);
+            }
+            [name, id] if name.is("maxdeletedid") => deleted_max = Id::parse(id, 0)?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    if id < deleted_max {
+        return refuse("ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+    }
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    if !stream.exists() {
+        return Err(Error::NO_SUCH_KEY);
+    } else if id.0 < stream.history.deleted_max {
+        return refuse("ID specified in XSETID is smaller than current max_deleted_entry_id");
+    } else if stream.sequence.rank(&id.after()).await? < stream.len() {
+        return refuse("ID specified in XSETID is smaller than the target stream top item");
+    } else if added.is_some_and(|added| added < stream.len()) {
+        return refuse("entries_added specified in XSETID is smaller than the target stream length");
+    }
+    stream.history.added = added.unwrap_or(stream.history.added);
+    if deleted_max > Id(0) {
+        stream.history.deleted_max = deleted_max.0;
+    }
+    (stream.serial, stream.sequence.is_changed) = (id.0, true);
+    stream.save().await.map(|_| Reply::OK)
+}
+
+/// The ids that `*`, `ms-*` or a whole id leaves to choose from.
+fn allowed_ids(word: &[u8], wall_ms: u64) -> Result<RangeInclusive<Id>> {
+    match word {
+        b"*" => Ok(Id::new(wall_ms, 0)..=Id::MAX),
+        [ms @ .., b'-', b'*'] => Id::half(ms).map(|ms| Id::new(ms, 0)..=Id::new(ms, u64::MAX)),
+        _ => Id::parse(word, 0).map(|id| id..=id),
+    }
+}
+
+impl Options {
+    /// Returns the words after the options too.
+    fn parse(words: &[Bytes]) -> Result<(Options, &[Bytes])> {
+        let natural = |name: &str, word: &Bytes| {
+            u64::try_from(word.integer()?).map_err(|_| Error::new(format!("ERR The {name} argument must be >= 0.")))
+        };
+        let (mut options, mut rest) = (Options::default(), &words[2..]);
+        loop {
+            let used = match rest {
+                [name, sign, more @ ..] if name.is("maxlen") || name.is("minid") => {
+                    let at = 1 + usize::from((sign.is("~") || sign.is("=")) && !more.is_empty());
+                    options.is_rough = sign.is("~");
+                    options.kept = Some(match options.kept {
+                        Some(_) => return Err(TWO_RULES),
+                        None if name.is("maxlen") => Kept::Newest(natural("MAXLEN", &rest[at])?),
+                        None => Kept::From(Id::parse(&rest[at], 0)?),
+                    });
+                    at + 1
+                }
+                [name, limit, ..] if name.is("limit") => {
+                    options.limit = Some(natural("LIMIT", limit)?);
+                    2
+                }
+                [name, ..] if name.is("nomkstream") && words[0].is("xadd") => {
+                    options.must_exist = true;
+                    1
+                }
+                _ => return Ok((options, rest)),
+            };
+            rest = &rest[used..];
+        }
+    }
+
+    fn check(&self) -> Result<()> {
+        Err(Error::fixed(match (self.limit, self.kept) {
+            (Some(1..), None) => "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
+            (Some(_), _) if !self.is_rough => "ERR syntax error, LIMIT cannot be used without the special ~ option",
+            _ => return Ok(()),
+        }))
+    }
+
+    async fn trim(&self, stream: &mut Collection<'_>) -> Result<()> {
+        let mut count = match self.kept {
+            None => return Ok(()),
+            Some(Kept::Newest(kept)) => stream.len().saturating_sub(kept),
+            Some(Kept::From(id)) => stream.sequence.rank(&id.before()).await?,
+        };
+        if self.is_rough {
+            count = count.min(self.limit.map_or(100 * BLOCK_ENTRIES, unless_zero));
+            if count < stream.len() {
+                count -= count % BLOCK_ENTRIES;
+            }
+        }
+        stream.remove_range(0..count).await
+    }
+}

@@ -1,0 +1,156 @@
+//! BITFIELD: numbers of any width, at any bit of a string.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::commands::strings::bits::{bit, offset, set_bit};
+use crate::commands::strings::values::{padded, read, update};
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("bitfield", -2, WRITE | GROWS, ONE, "bitmap", bitfield, "Reads and changes numbers within a string"),
+    spec!("bitfield_ro", -2, READ | FAST, ONE, "bitmap", bitfield, "Reads numbers within a string"),
+];
+
+struct Field {
+    bits: Range<usize>,
+    is_signed: bool,
+}
+
+struct Change {
+    /// INCRBY, or else SET.
+    adds: bool,
+    number: i64,
+    overflow: Overflow,
+}
+
+#[derive(Clone, Copy)]
+enum Overflow {
+    Wrap,
+    Saturate,
+    Fail,
+}
+
+impl Field {
+    fn parse(form: &[u8], place: &[u8]) -> Result<Self> {
+        let width = match (form.first(), form.get(1..).and_then(number::integer)) {
+            (Some(b'i'), Some(width @ 1..=64)) | (Some(b'u'), Some(width @ 1..=63)) => width as u32,
+            _ => {
+                return Err(Error::fixed(
+                    "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
+                ));
+            }
+        };
+        let start = match place {
+            [b'#', index @ ..] => offset(index, width)?,
+            _ => offset(place, 1)?,
+        };
+        Ok(Self {
+            bits: start..start + width as usize,
+            is_signed: form[0] == b'i',
+        })
+    }
+
+    /// The numbers that it can hold.
+    fn numbers(&self) -> Range<i128> {
+        let count = 1 << self.bits.len();
+        if self.is_signed {
+            -count / 2..count / 2
+        } else {
+            0..count
+        }
+    }
+
+    fn wrapped(&self, number: i128) -> i64 {
+        let Range { start, end } = self.numbers();
+        (start + (number - start).rem_euclid(end - start)) as i64
+    }
+
+    fn read(&self, value: &[u8]) -> i64 {
+        self.wrapped(
+            self.bits
+                .clone()
+                .fold(0, |number, offset| number * 2 + i128::from(bit(value, offset))),
+        )
+    }
+
+    fn change(&self, value: &mut [u8], change: &Change) -> Reply {
+        let (old, numbers) = (self.read(value), self.numbers());
+        let wanted = match (change.adds, self.is_signed) {
+            (true, _) => i128::from(old) + i128::from(change.number),
+            (false, true) => change.number.into(),
+            (false, false) => change.number.cast_unsigned().into(),
+        };
+        let new = match change.overflow {
+            Overflow::Fail if !numbers.contains(&wanted) => return Reply::Nil,
+            Overflow::Fail | Overflow::Wrap => self.wrapped(wanted),
+            Overflow::Saturate => wanted.clamp(numbers.start, numbers.end - 1) as i64,
+        };
+        for (shift, offset) in self.bits.clone().rev().enumerate() {
+            set_bit(value, offset, (new >> shift) & 1 == 1);
+        }
+        Reply::Integer(if change.adds { new } else { old })
+    }
+}
+
+async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<(Field, Option<Change>)>> {
+    let (mut operations, mut overflow) = (Vec::new(), Overflow::Wrap);
+    loop {
+        tx.work(1).await;
+        words = match words {
+            [] => return Ok(operations),
+            [name, form, place, rest @ ..] if name.is("get") => {
+                operations.push((Field::parse(form, place)?, None));
+                rest
+            }
+            [name, form, place, number, rest @ ..] if name.is("set") || name.is("incrby") => {
+                let (field, number, adds) = (Field::parse(form, place)?, number.integer()?, name.is("incrby"));
+                operations.push((field, Some(Change { adds, number, overflow })));
+                rest
+            }
+            [name, rule, rest @ ..] if name.is("overflow") => {
+                let rules = [
+                    ("wrap", Overflow::Wrap),
+                    ("sat", Overflow::Saturate),
+                    ("fail", Overflow::Fail),
+                ];
+                let known = rules.iter().find(|(name, _)| rule.is(name));
+                overflow = known.ok_or(Error::fixed("ERR Invalid OVERFLOW type specified"))?.1;
+                rest
+            }
+            _ => return Err(Error::SYNTAX),
+        };
+    }
+}
+
+async fn bitfield(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let operations = operations(tx, &words[2..]).await?;
+    let changed = operations.iter().filter(|(_, change)| change.is_some());
+    let length = changed.map(|(field, _)| field.bits.end.div_ceil(8)).max();
+    if length.is_some() && words[0].is("bitfield_ro") {
+        return Err(Error::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
+    }
+    let old = read(tx, &words[1]).await?.unwrap_or_default();
+    tx.work(old.len() / 4096).await;
+    let mut value = padded(tx, &old, length.unwrap_or(0))?;
+    let mut replies = Vec::new();
+    for (field, change) in &operations {
+        tx.work(1).await;
+        replies.push(match change {
+            Some(change) => field.change(&mut value, change),
+            None => Reply::Integer(field.read(&value)),
+        });
+    }
+    if value != old {
+        update(tx, &words[1], value.into()).await?;
+    }
+    Ok(Reply::Array(replies))
+}

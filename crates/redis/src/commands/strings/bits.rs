@@ -1,0 +1,175 @@
+//! Strings as arrays of bits. Bit 0 is the highest bit of the first byte.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::commands::strings::values::{fresh, padded, read, span, update};
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+/// So many bytes are looked at between two calls of `Tx::work`.
+const CHUNK_BYTES: usize = 1024;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("bitcount", -2, READ, ONE, "bitmap", bitcount, "How many bits are set"),
+    spec!("bitop", -4, WRITE | GROWS, (2, -1, 1), "bitmap", bitop, "Stores the AND, OR, XOR or NOT of strings"),
+    spec!("bitpos", -3, READ, ONE, "bitmap", bitpos, "The first bit that is set, or clear"),
+    spec!("getbit", 3, READ | FAST, ONE, "bitmap", getbit, "One bit"),
+    spec!("setbit", 4, WRITE | GROWS, ONE, "bitmap", setbit, "Writes one bit, answers the old one"),
+];
+
+/// The place of a bit, given in steps of `step` bits.
+pub(crate) fn offset(word: &[u8], step: u32) -> Result<usize> {
+    let offset = number::integer(word).and_then(|number| u32::try_from(number).ok()?.checked_mul(step));
+    Ok(offset.ok_or(Error::fixed("ERR bit offset is not an integer or out of range"))? as usize)
+}
+
+/// Bits beyond the end are clear.
+pub(crate) fn bit(value: &[u8], offset: usize) -> bool {
+    value
+        .get(offset / 8)
+        .is_some_and(|byte| byte & (0x80 >> (offset % 8)) != 0)
+}
+
+pub(crate) fn set_bit(value: &mut [u8], offset: usize, is_set: bool) {
+    if bit(value, offset) != is_set {
+        value[offset / 8] ^= 0x80 >> (offset % 8);
+    }
+}
+
+async fn getbit(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let offset = offset(&words[2], 1)?;
+    Ok(Reply::flag(bit(
+        &read(tx, &words[1]).await?.unwrap_or_default(),
+        offset,
+    )))
+}
+
+async fn setbit(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let offset = offset(&words[2], 1)?;
+    if !words[3].is("0") && !words[3].is("1") {
+        return Err(Error::fixed("ERR bit is not an integer or out of range"));
+    }
+    let old = read(tx, &words[1]).await?.unwrap_or_default();
+    if offset / 8 >= old.len() || bit(&old, offset) != words[3].is("1") {
+        let mut value = padded(tx, &old, offset / 8 + 1)?;
+        set_bit(&mut value, offset, words[3].is("1"));
+        update(tx, &words[1], value.into()).await?;
+    }
+    Ok(Reply::flag(bit(&old, offset)))
+}
+
+/// The bits that `[first [last [BYTE | BIT]]]` names.
+fn bits_of(words: &[Bytes], value: &[u8]) -> Result<Range<usize>> {
+    if words.len() > 3 {
+        return Err(Error::SYNTAX);
+    }
+    let first = words.first().map_or(Ok(0), |word| word.integer())?;
+    let step = match words.get(2) {
+        Some(word) if word.is("bit") => 1,
+        Some(word) if !word.is("byte") => return Err(Error::SYNTAX),
+        Some(_) | None => 8,
+    };
+    let last = words.get(1).map_or(Ok(-1), |word| word.integer())?;
+    let places = span(first, last, value.len() * 8 / step);
+    Ok(places.start * step..places.end * step)
+}
+
+/// Cuts a range of bits into pieces of work.
+fn chunks(bits: Range<usize>) -> impl Iterator<Item = Range<usize>> {
+    bits.clone()
+        .step_by(CHUNK_BYTES * 8)
+        .map(move |start| start..bits.end.min(start + CHUNK_BYTES * 8))
+}
+
+/// Counts whole bytes, and takes off the bits at both edges.
+fn ones(value: &[u8], bits: &Range<usize>) -> usize {
+    let (start, end) = (bits.start / 8, bits.end.div_ceil(8));
+    let all: u32 = value[start..end].iter().map(|byte| byte.count_ones()).sum();
+    let outside = (start * 8..bits.start).chain(bits.end..end * 8);
+    all as usize - outside.filter(|&offset| bit(value, offset)).count()
+}
+
+async fn bitcount(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let Some(value) = read(tx, &words[1]).await? else {
+        return Ok(Reply::Integer(0));
+    };
+    match &words[2..] {
+        [_] => return Err(Error::SYNTAX),
+        [first, last] | [first, last, _] if last.integer()? < first.integer()? && first.integer()? < 0 => {
+            return Ok(Reply::Integer(0));
+        }
+        _ => {}
+    }
+    let mut count = 0;
+    for chunk in chunks(bits_of(&words[2..], &value)?) {
+        tx.work(1).await;
+        count += ones(&value, &chunk);
+    }
+    Ok(Reply::count(count))
+}
+
+async fn bitpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let wanted = match words[2].integer()? {
+        number @ (0 | 1) => number == 1,
+        _ => return Err(Error::fixed("ERR The bit argument must be 1 or 0.")),
+    };
+    let Some(value) = read(tx, &words[1]).await? else {
+        return Ok(Reply::Integer(-i64::from(wanted)));
+    };
+    let bits = bits_of(&words[3..], &value)?;
+    for mut chunk in chunks(bits.clone()) {
+        tx.work(1).await;
+        let ones_if_absent = if wanted { 0 } else { chunk.len() };
+        if ones(&value, &chunk) != ones_if_absent
+            && let Some(offset) = chunk.find(|&offset| bit(&value, offset) == wanted)
+        {
+            return Ok(Reply::count(offset));
+        }
+    }
+    // Without a last place, the string goes on with zeros.
+    let is_beyond = !wanted && words.len() < 5 && !bits.is_empty();
+    Ok(if is_beyond {
+        Reply::count(bits.end)
+    } else {
+        Reply::Integer(-1)
+    })
+}
+
+async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let combine: fn(u8, u8) -> u8 = match &words[1] {
+        word if word.is("and") => |left, right| left & right,
+        word if word.is("or") => |left, right| left | right,
+        word if word.is("xor") => |left, right| left ^ right,
+        word if word.is("not") && words.len() == 4 => |_, right| !right,
+        word if word.is("not") => return Err(Error::fixed("ERR BITOP NOT must be called with a single source key.")),
+        _ => return Err(Error::SYNTAX),
+    };
+    let mut result = Vec::new();
+    for (place, key) in words[3..].iter().enumerate() {
+        let value = read(tx, key).await?.unwrap_or_default();
+        let filler = if place == 0 && words[1].is("and") { 0xff } else { 0 };
+        result.resize(result.len().max(value.len()), filler);
+        let mut source = value.iter().copied();
+        for chunk in result.chunks_mut(CHUNK_BYTES) {
+            tx.work(2).await;
+            chunk
+                .iter_mut()
+                .for_each(|byte| *byte = combine(*byte, source.next().unwrap_or(0)));
+        }
+    }
+    let length = result.len();
+    if length == 0 {
+        tx.remove(&words[2]).await?;
+    } else {
+        tx.put_head(&words[2], &fresh(tx, result.into())?).await?;
+    }
+    Ok(Reply::count(length))
+}

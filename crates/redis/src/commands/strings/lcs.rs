@@ -1,0 +1,110 @@
+//! LCS: the longest common subsequence of two strings.
+
+use bytes::Bytes;
+use torc_txn::Kind;
+
+use crate::commands::strings::bits::{bit, set_bit};
+use crate::execution::flags::READ;
+use crate::execution::spec::{Spec, TWO, spec};
+use crate::execution::tx::Tx;
+use crate::limits::LCS_CELLS_MAX;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("lcs", -3, READ, TWO, "string", lcs, "The longest common subsequence: LEN IDX MINMATCHLEN WITHMATCHLEN"),
+];
+
+async fn lcs(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (left, right) = (string(tx, &words[1]).await?, string(tx, &words[2]).await?);
+    let (mut wants_length, mut wants_places, mut wants_lengths, mut length_min) = (false, false, false, 0);
+    let mut options = words[3..].iter();
+    while let Some(option) = options.next() {
+        match option {
+            word if word.is("len") => wants_length = true,
+            word if word.is("idx") => wants_places = true,
+            word if word.is("withmatchlen") => wants_lengths = true,
+            word if word.is("minmatchlen") => length_min = options.next().ok_or(Error::SYNTAX)?.integer()?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    if wants_length && wants_places {
+        return Err(Error::fixed(
+            "ERR If you want both the length and indexes, please just use IDX.",
+        ));
+    }
+    let common = common(tx, &left, &right).await?;
+    if wants_length {
+        return Ok(Reply::count(common.len()));
+    }
+    if !wants_places {
+        return Ok(Reply::Bulk(common.iter().rev().map(|&(at, _)| left[at]).collect()));
+    }
+    let runs = common.chunk_by(|later, earlier| *later == (earlier.0 + 1, earlier.1 + 1));
+    let matches = runs.filter(|run| run.len() as i64 >= length_min).map(|run| {
+        let places = |last: usize| Reply::Array(vec![Reply::count(last + 1 - run.len()), Reply::count(last)]);
+        let mut parts = vec![places(run[0].0), places(run[0].1)];
+        parts.extend(wants_lengths.then(|| Reply::count(run.len())));
+        Reply::Array(parts)
+    });
+    Ok(Reply::Map(vec![
+        (Reply::bulk("matches"), Reply::Array(matches.collect())),
+        (Reply::bulk("len"), Reply::count(common.len())),
+    ]))
+}
+
+async fn string(tx: &Tx, key: &[u8]) -> Result<Bytes> {
+    match tx.head(key).await? {
+        Some(head) if head.kind != Kind::String => {
+            Err(Error::fixed("ERR The specified keys must contain string values"))
+        }
+        head => Ok(head.map(|head| head.body).unwrap_or_default()),
+    }
+}
+
+/// The places of the common bytes in both strings, the last first.
+async fn common(tx: &Tx, left: &[u8], right: &[u8]) -> Result<Vec<(usize, usize)>> {
+    let cells = left.len().saturating_mul(right.len());
+    if cells > LCS_CELLS_MAX {
+        return Err(Error::new(format!(
+            "ERR String too long for LCS: the product of both lengths may be {LCS_CELLS_MAX}; compare shorter strings"
+        )));
+    }
+    if cells == 0 {
+        return Ok(Vec::new());
+    }
+    // Only one row of lengths is kept. A bit for each cell says whether the way back goes up.
+    let (mut lengths, mut goes_up) = (vec![0_u16; right.len()], vec![0; cells.div_ceil(8)]);
+    let mut cell = 0;
+    for byte in left {
+        let (mut diagonal, mut before) = (0, 0);
+        for (other, above) in right.iter().zip(&mut lengths) {
+            set_bit(&mut goes_up, cell, *above > before);
+            before = if byte == other {
+                diagonal + 1
+            } else {
+                before.max(*above)
+            };
+            diagonal = std::mem::replace(above, before);
+            cell += 1;
+            if cell % 256 == 0 {
+                tx.work(1).await;
+            }
+        }
+    }
+    let (mut rows, mut columns, mut common) = (left.len(), right.len(), Vec::new());
+    while let (Some(row), Some(column)) = (rows.checked_sub(1), columns.checked_sub(1)) {
+        tx.work(usize::from((row + column) % 64 == 0)).await;
+        if left[row] == right[column] {
+            common.push((row, column));
+            (rows, columns) = (row, column);
+        } else if bit(&goes_up, row * right.len() + column) {
+            rows = row;
+        } else {
+            columns = column;
+        }
+    }
+    Ok(common)
+}

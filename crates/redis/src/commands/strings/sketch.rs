@@ -1,0 +1,169 @@
+//! HyperLogLog sketches in Redis's own form, so that they count as there, and can be moved either way. The estimate is
+//! that of Ertl, "New cardinality estimation algorithms for HyperLogLog sketches".
+//!
+//! ```text
+//! "HYLL" | 0 dense, 1 sparse | 3 zeros | the last count, u64 LE; its top bit says that it is outdated | registers
+//! dense:   6 bits for each, the lowest first
+//! sparse:  runs, whose lengths and values are stored less one: 00llllll, 01llllll llllllll of zeros; 1vvvvvll
+//! ```
+
+use crate::protocol::error::{Error, Result};
+
+const INDEX_BITS: u32 = 14;
+const REGISTERS: usize = 1 << INDEX_BITS;
+/// The bits of a hash whose trailing zeros are counted.
+const RANK_BITS: usize = 64 - INDEX_BITS as usize;
+const HEADER_BYTES: usize = 16;
+const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS * 6 / 8;
+/// Redis's default.
+const SPARSE_BYTES_MAX: usize = 3_000;
+const SPARSE_VALUE_MAX: u8 = 32;
+const OUTDATED: u8 = 0x80;
+const NO_SKETCH: Error = Error::fixed("WRONGTYPE Key is not a valid HyperLogLog string value.");
+const DAMAGED: Error = Error::fixed("INVALIDOBJ Corrupted HLL object detected");
+
+pub(crate) struct Sketch {
+    registers: Vec<u8>,
+    /// A dense sketch stays so.
+    is_dense: bool,
+}
+
+impl Default for Sketch {
+    fn default() -> Self {
+        Self {
+            registers: vec![0; REGISTERS],
+            is_dense: false,
+        }
+    }
+}
+
+impl Sketch {
+    /// Adds all that a stored sketch has seen.
+    pub(crate) fn merge(&mut self, stored: &[u8]) -> Result<()> {
+        match stored.split_at_checked(HEADER_BYTES) {
+            Some(([b'H', b'Y', b'L', b'L', 0, ..], packed)) if stored.len() == DENSE_BYTES => {
+                self.is_dense = true;
+                for (four, &[a, b, c]) in self.registers.chunks_exact_mut(4).zip(packed.as_chunks().0) {
+                    let bits = u32::from_le_bytes([a, b, c, 0]);
+                    for (at, register) in four.iter_mut().enumerate() {
+                        *register = (*register).max((bits >> (6 * at)) as u8 & 63);
+                    }
+                }
+                Ok(())
+            }
+            Some(([b'H', b'Y', b'L', b'L', 1, ..], runs)) => self.merge_runs(runs).ok_or(DAMAGED),
+            _ => Err(NO_SKETCH),
+        }
+    }
+
+    fn merge_runs(&mut self, mut runs: &[u8]) -> Option<()> {
+        let mut rest = &mut self.registers[..];
+        while let Some(&code) = runs.split_off_first() {
+            let (value, length) = match code >> 6 {
+                0 => (0, usize::from(code)),
+                1 => (0, usize::from(code & 63) << 8 | usize::from(*runs.split_off_first()?)),
+                _ => ((code >> 2 & 31) + 1, usize::from(code & 3)),
+            };
+            for register in rest.split_off_mut(..=length)? {
+                *register = value.max(*register);
+            }
+        }
+        rest.is_empty().then_some(())
+    }
+
+    /// True if a register has changed.
+    pub(crate) fn add(&mut self, element: &[u8]) -> bool {
+        let hash = murmur_hash_64a(element, 0xadc8_3b19);
+        let rank = (hash >> INDEX_BITS | 1 << RANK_BITS).trailing_zeros() as u8 + 1;
+        let register = &mut self.registers[hash as usize % REGISTERS];
+        rank > std::mem::replace(register, rank.max(*register))
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        let mut histogram = [0.0; 64];
+        for register in &self.registers {
+            histogram[usize::from(*register)] += 1.0;
+        }
+        let m = REGISTERS as f64;
+        let full = m * tau((m - histogram[RANK_BITS + 1]) / m);
+        let z = histogram[1..=RANK_BITS]
+            .iter()
+            .rev()
+            .fold(full, |z, count| (z + count) / 2.0);
+        (0.5 / std::f64::consts::LN_2 * m * m / (z + m * sigma(histogram[0] / m))).round() as u64
+    }
+
+    /// Its count is marked as outdated.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let header = |form: u8| [*b"HYLL", [form, 0, 0, 0], [0; 4], [0, 0, 0, OUTDATED]].concat();
+        if let Some(sparse) = self.with_runs(header(1)) {
+            return sparse;
+        }
+        let mut dense = header(0);
+        for four in self.registers.chunks_exact(4) {
+            let bits = four
+                .iter()
+                .rev()
+                .fold(0_u32, |bits, register| bits << 6 | u32::from(*register));
+            dense.extend_from_slice(&bits.to_le_bytes()[..3]);
+        }
+        dense
+    }
+
+    fn with_runs(&self, mut out: Vec<u8>) -> Option<Vec<u8>> {
+        for run in self.registers.chunk_by(u8::eq) {
+            match (run[0], run.len() - 1) {
+                _ if self.is_dense => return None,
+                (0, length @ ..64) => out.push(length as u8),
+                (0, length) => out.extend((0x4000 | length as u16).to_be_bytes()),
+                (value @ ..=SPARSE_VALUE_MAX, _) => {
+                    out.extend(
+                        run.chunks(4)
+                            .map(|part| 0x80 | (value - 1) << 2 | (part.len() as u8 - 1)),
+                    );
+                }
+                _ => return None,
+            }
+        }
+        (out.len() <= SPARSE_BYTES_MAX).then_some(out)
+    }
+}
+
+fn sigma(mut x: f64) -> f64 {
+    let (mut weight, mut sum) = (1.0, x);
+    while x < 1.0 {
+        x *= x;
+        if sum + x * weight == sum {
+            return sum;
+        }
+        (sum, weight) = (sum + x * weight, weight * 2.0);
+    }
+    f64::INFINITY
+}
+
+fn tau(mut x: f64) -> f64 {
+    let (mut weight, mut sum) = (1.0, 1.0 - x);
+    while x > 0.0 && x < 1.0 {
+        (x, weight) = (x.sqrt(), weight / 2.0);
+        let next = sum - (1.0 - x).powi(2) * weight;
+        if std::mem::replace(&mut sum, next) == next {
+            break;
+        }
+    }
+    if x == 0.0 { 0.0 } else { sum / 3.0 }
+}
+
+/// Austin Appleby's MurmurHash64A.
+fn murmur_hash_64a(bytes: &[u8], seed: u64) -> u64 {
+    const M: u64 = 0xc6a4_a793_5bd1_e995;
+    let fold = |bits: u64| bits ^ bits >> 47;
+    let (words, tail) = bytes.as_chunks();
+    let mut hash = seed ^ (bytes.len() as u64).wrapping_mul(M);
+    for word in words {
+        hash = (hash ^ fold(u64::from_le_bytes(*word).wrapping_mul(M)).wrapping_mul(M)).wrapping_mul(M);
+    }
+    if !tail.is_empty() {
+        hash = (hash ^ tail.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte))).wrapping_mul(M);
+    }
+    fold(fold(hash).wrapping_mul(M))
+}

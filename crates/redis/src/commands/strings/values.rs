@@ -1,0 +1,311 @@
+//! Strings. The whole value lies in the head.
+
+use bytes::Bytes;
+use torc_txn::{Head, Kind};
+
+use crate::commands::keys::expiry::{Deadline, Unit};
+use crate::commands::strings::conditions::Condition;
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ALL, ONE, PAIRS, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+#[rustfmt::skip]
+pub(crate) const SPECS: &[Spec] = &[
+    spec!("append", 3, WRITE | GROWS | FAST, ONE, "string", append, "Appends to a string; creates it if there is none"),
+    spec!("decr", 2, WRITE | GROWS | FAST, ONE, "string", decr, "Subtracts 1 from a number"),
+    spec!("decrby", 3, WRITE | GROWS | FAST, ONE, "string", decr, "Subtracts from a number"),
+    spec!("get", 2, READ | FAST, ONE, "string", get, "The string at a key"),
+    spec!("getdel", 2, WRITE | FAST, ONE, "string", getdel, "The string at a key, which is deleted"),
+    spec!("getex", -2, WRITE | FAST, ONE, "string", getex, "The string at a key, whose expiry is changed"),
+    spec!("getrange", 4, READ, ONE, "string", getrange, "A part of a string"),
+    spec!("getset", 3, WRITE | GROWS | FAST, ONE, "string", getset, "Writes a string, answers the old one"),
+    spec!("incr", 2, WRITE | GROWS | FAST, ONE, "string", incr, "Adds 1 to a number"),
+    spec!("incrby", 3, WRITE | GROWS | FAST, ONE, "string", incr, "Adds to a number"),
+    spec!("incrbyfloat", 3, WRITE | GROWS | FAST, ONE, "string", incrbyfloat, "Adds to a decimal number"),
+    spec!("mget", -2, READ | FAST, ALL, "string", mget, "The strings at several keys"),
+    spec!("mset", -3, WRITE | GROWS, PAIRS, "string", mset, "Writes several strings at once"),
+    spec!("msetnx", -3, WRITE | GROWS, PAIRS, "string", msetnx, "Writes several strings if none of the keys exists"),
+    spec!("psetex", 4, WRITE | GROWS, ONE, "string", setex, "Writes a string that expires, in milliseconds"),
+    spec!("set", -3, WRITE | GROWS, ONE, "string", set, "Writes a string: NX XX IFEQ GET EX PX EXAT PXAT KEEPTTL"),
+    spec!("setex", 4, WRITE | GROWS, ONE, "string", setex, "Writes a string that expires, in seconds"),
+    spec!("setnx", 3, WRITE | GROWS | FAST, ONE, "string", msetnx, "Writes a string if the key does not exist"),
+    spec!("setrange", 4, WRITE | GROWS, ONE, "string", setrange, "Overwrites a part of a string"),
+    spec!("strlen", 2, READ | FAST, ONE, "string", strlen, "The length of a string"),
+    spec!("substr", 4, READ, ONE, "string", getrange, "GETRANGE by its old name"),
+];
+
+/// The options of SET and GETEX.
+#[derive(Default)]
+struct Options {
+    /// XX or NX.
+    must_exist: Option<bool>,
+    /// IFEQ and its kin.
+    condition: Option<Box<Condition>>,
+    answers_old: bool,
+    /// KEEPTTL for SET, PERSIST for GETEX.
+    has_ttl_word: bool,
+    /// The unit, and the place of the number among the words.
+    time: Option<(Unit, usize)>,
+}
+
+impl Options {
+    fn parse(words: &[Bytes]) -> Result<Self> {
+        let is_set = words[0].is("set");
+        let (mut at, ttl_word) = if is_set { (3, "keepttl") } else { (2, "persist") };
+        let mut options = Self::default();
+        while let Some(word) = words.get(at) {
+            at += 1;
+            if is_set
+                && (word.is("nx") || word.is("xx"))
+                && options.must_exist != Some(word.is("nx"))
+                && options.condition.is_none()
+            {
+                options.must_exist = Some(word.is("xx"));
+            } else if is_set && word.is("get") {
+                options.answers_old = true;
+            } else if word.is(ttl_word) && options.time.is_none() {
+                options.has_ttl_word = true;
+            } else if let Some(unit) = Unit::of_option(word)
+                && at < words.len()
+                && !options.has_ttl_word
+                && options.time.is_none_or(|(earlier, _)| earlier == unit)
+            {
+                options.time = Some((unit, at));
+                at += 1;
+            } else if is_set && options.must_exist.is_none() && options.condition.is_none() {
+                let condition = words.get(at).and_then(|operand| Condition::of(word, operand));
+                options.condition = Some(Box::new(condition.ok_or(Error::SYNTAX)?));
+                at += 1;
+            } else {
+                return Err(Error::SYNTAX);
+            }
+        }
+        Ok(options)
+    }
+
+    fn deadline(&self, tx: &Tx, words: &[Bytes]) -> Result<Option<Deadline>> {
+        self.time
+            .map(|(unit, at)| Deadline::positive(tx, unit, words, at))
+            .transpose()
+    }
+}
+
+/// The string at a key.
+pub(crate) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
+    Ok(tx.head_of(key, Kind::String).await?.map(|head| head.body))
+}
+
+/// The head for a string that replaces whatever a key holds.
+pub(crate) fn fresh(tx: &Tx, value: Bytes) -> Result<Head> {
+    tx.check_value(value.len())?;
+    Ok(tx.new_head(Kind::String, value))
+}
+
+/// Changes the string at a key. Its expiry and content type stay.
+pub(crate) async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
+    let mut head = fresh(tx, value)?;
+    let old = tx.head(key).await?;
+    if let Some(old) = &old {
+        (head.expiry, head.content_type) = (old.expiry, old.content_type.clone());
+    }
+    Ok(tx.replace_head(key, old.as_ref(), &head)?)
+}
+
+/// A copy of the string, filled with zeros up to `length`.
+pub(crate) fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
+    tx.check_value(length)?;
+    let mut copy = vec![0; length.max(value.len())];
+    copy[..value.len()].copy_from_slice(value);
+    Ok(copy)
+}
+
+/// The places from `first` to `last`. Negative ones count from the end.
+pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
+    let place = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
+    let end = (place(last) + 1).min(length);
+    place(first).min(end)..end
+}
+
+async fn get(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    read(tx, &words[1]).await.map(Reply::optional)
+}
+
+async fn set(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    write(tx, words, &words[2], Options::parse(words)?).await
+}
+
+async fn setex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let time = Some((Unit::of_command(&words[0]), 2));
+    write(
+        tx,
+        words,
+        &words[3],
+        Options {
+            time,
+            ..Options::default()
+        },
+    )
+    .await
+}
+
+async fn getset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    write(
+        tx,
+        words,
+        &words[2],
+        Options {
+            answers_old: true,
+            ..Options::default()
+        },
+    )
+    .await
+}
+
+async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: Options) -> Result<Reply> {
+    let (key, deadline) = (&words[1], options.deadline(tx, words)?);
+    let old = tx.head(key).await?;
+    let is_allowed = match &options.condition {
+        Some(condition) => condition.holds(old.as_ref())?,
+        None => options.must_exist.is_none_or(|must_exist| must_exist == old.is_some()),
+    };
+    let reply = match (options.answers_old, &old) {
+        (true, Some(old)) if old.kind != Kind::String => return Err(Error::WRONG_TYPE),
+        (true, Some(old)) => Reply::Bulk(old.body.clone()),
+        (false, _) if is_allowed => Reply::OK,
+        (true, None) | (false, _) => Reply::Nil,
+    };
+    if !is_allowed {
+        return Ok(reply);
+    }
+    let mut head = fresh(tx, value.clone())?;
+    match (deadline, &old) {
+        (Some(Deadline::Past), _) => return Ok(tx.remove(key).await.map(|_| reply)?),
+        (Some(Deadline::At(expiry)), _) => head.expiry = Some(expiry),
+        (None, Some(old)) if options.has_ttl_word => head.expiry = old.expiry,
+        (None, _) => {}
+    }
+    tx.replace_head(key, old.as_ref(), &head)?;
+    Ok(reply)
+}
+
+async fn getdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let reply = get(tx, words).await?;
+    tx.remove(&words[1]).await?;
+    Ok(reply)
+}
+
+async fn getex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let options = Options::parse(words)?;
+    let Some(mut head) = tx.head_of(&words[1], Kind::String).await? else {
+        return Ok(Reply::Nil);
+    };
+    if let Some(deadline) = options.deadline(tx, words)? {
+        deadline.apply(tx, &words[1], head.clone()).await?;
+    } else if options.has_ttl_word && head.expiry.take().is_some() {
+        tx.put_head(&words[1], &head).await?;
+    }
+    Ok(Reply::Bulk(head.body))
+}
+
+async fn mget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut values = Vec::new();
+    for key in &words[1..] {
+        let value = tx
+            .head(key)
+            .await?
+            .filter(|head| head.kind == Kind::String)
+            .map(|head| head.body);
+        tx.hold(value.as_ref().map_or(0, Bytes::len))?;
+        values.push(Reply::optional(value));
+    }
+    Ok(Reply::Array(values))
+}
+
+fn pairs<'a>(words: &'a [Bytes], command: &str) -> Result<&'a [[Bytes; 2]]> {
+    match words[1..].as_chunks() {
+        (pairs, []) => Ok(pairs),
+        _ => Err(Error::arity(command)),
+    }
+}
+
+async fn mset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    for [key, value] in pairs(words, "mset")? {
+        tx.put_head(key, &fresh(tx, value.clone())?).await?;
+    }
+    Ok(Reply::OK)
+}
+
+async fn msetnx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    for [key, _] in pairs(words, "msetnx")? {
+        if tx.head(key).await?.is_some() {
+            return Ok(Reply::flag(false));
+        }
+    }
+    mset(tx, words).await?;
+    Ok(Reply::flag(true))
+}
+
+async fn incr(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    add(tx, &words[1], words.get(2).map_or(Ok(1), |word| word.integer())?).await
+}
+
+async fn decr(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let step = words.get(2).map_or(Ok(1), |word| word.integer())?.checked_neg();
+    add(tx, &words[1], step.ok_or(Error::fixed("ERR decrement would overflow"))?).await
+}
+
+async fn add(tx: &Tx, key: &[u8], step: i64) -> Result<Reply> {
+    let old = read(tx, key).await?.map_or(Ok(0), |value| value.integer())?;
+    let sum = old
+        .checked_add(step)
+        .ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
+    update(tx, key, sum.to_string().into()).await?;
+    Ok(Reply::Integer(sum))
+}
+
+async fn incrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let old = read(tx, &words[1]).await?.unwrap_or(Bytes::from_static(b"0"));
+    old.float().and(words[2].float())?;
+    let sum = number::float_sum(&old, &words[2]).ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
+    update(tx, &words[1], sum.clone().into()).await?;
+    Ok(Reply::bulk(sum))
+}
+
+async fn strlen(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::count(read(tx, &words[1]).await?.unwrap_or_default().len()))
+}
+
+async fn append(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let old = read(tx, &words[1]).await?.unwrap_or_default();
+    overwrite(tx, &words[1], &old, old.len(), &words[2]).await
+}
+
+async fn setrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let offset = usize::try_from(words[2].integer()?).map_err(|_| Error::fixed("ERR offset is out of range"))?;
+    let old = read(tx, &words[1]).await?.unwrap_or_default();
+    if words[3].is_empty() {
+        return Ok(Reply::count(old.len()));
+    }
+    overwrite(tx, &words[1], &old, offset, &words[3]).await
+}
+
+async fn overwrite(tx: &Tx, key: &[u8], old: &[u8], offset: usize, part: &[u8]) -> Result<Reply> {
+    let mut value = padded(tx, old, offset.saturating_add(part.len()))?;
+    value[offset..][..part.len()].copy_from_slice(part);
+    let length = value.len();
+    update(tx, key, value.into()).await?;
+    Ok(Reply::count(length))
+}
+
+async fn getrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (first, last) = (words[2].integer()?, words[3].integer()?);
+    let value = read(tx, &words[1])
+        .await?
+        .filter(|_| first >= 0 || first <= last)
+        .unwrap_or_default();
+    Ok(Reply::Bulk(value.slice(span(first, last, value.len()))))
+}

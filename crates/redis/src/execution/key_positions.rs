@@ -1,0 +1,72 @@
+//! Which words of a command are keys.
+
+use crate::protocol::word::Word;
+
+/// True if its arguments say where its keys are.
+pub fn are_movable(name: &str) -> bool {
+    matches!(
+        name,
+        "xread" | "xreadgroup" | "sort" | "georadius" | "georadiusbymember" | "migrate"
+    ) || count_at(name).is_some()
+}
+
+/// The places of the keys in a command that has as many words as its arity promises; `None` if it is malformed.
+/// `name` and `fixed` are as its row of the table has them.
+pub fn key_places(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
+    let (words, mut keys) = (args.len(), fixed_keys(fixed, args.len()));
+    match name {
+        "xread" | "xreadgroup" => {
+            // After STREAMS come as many ids as keys.
+            let options = if name == "xread" { 1 } else { 4 };
+            let first = (options..words).find(|index| args[*index].is("streams"))? + 1;
+            (first < words && (words - first).is_multiple_of(2)).then_some(())?;
+            keys = (first..first + (words - first) / 2).collect();
+        }
+        "sort" => keys.extend(target(args, 2, &["store"], &["by", "get"])),
+        "georadius" | "georadiusbymember" => keys.extend(target(args, 5, &["store", "storedist"], &[])),
+        "migrate" if args[3].is_empty() => {
+            keys = ((6..words).find(|index| args[*index].is("keys"))? + 1..words).collect()
+        }
+        name if let Some(at) = count_at(name) => {
+            let count = usize::try_from(args[at].integer().ok()?)
+                .ok()
+                .filter(|count| *count < words - at)?;
+            keys.retain(|index| *index < at);
+            keys.extend(at + 1..=at + count);
+        }
+        _ => {}
+    }
+    Some(keys)
+}
+
+/// The key positions that the table knows, in a command of `words` arguments.
+fn fixed_keys(fixed: (i8, i8, i8), words: usize) -> Vec<usize> {
+    let [first, last, step] = <[i8; 3]>::from(fixed).map(|place| usize::from(place.unsigned_abs()));
+    if first == 0 {
+        return Vec::new();
+    }
+    let last = if fixed.1 < 0 { words - last } else { last.min(words - 1) };
+    (first..=last).step_by(step).collect()
+}
+
+/// The position of the key after the last option that stores. The value of one of the `others` may be that word too.
+fn target(args: &[&[u8]], mut index: usize, stores: &[&str], others: &[&str]) -> Option<usize> {
+    let mut target = None;
+    while index + 1 < args.len() {
+        let is_among = |names: &[&str]| names.iter().any(|name| args[index].is(name));
+        if is_among(stores) {
+            target = Some(index + 1);
+        }
+        index += 1 + usize::from(is_among(stores) || is_among(others));
+    }
+    target
+}
+
+/// The position of the argument that says how many keys follow it.
+fn count_at(name: &str) -> Option<usize> {
+    match name {
+        "lmpop" | "sintercard" | "zdiff" | "zinter" | "zintercard" | "zmpop" | "zunion" => Some(1),
+        "blmpop" | "bzmpop" | "zdiffstore" | "zinterstore" | "zunionstore" => Some(2),
+        _ => (name.starts_with("eval") || name.starts_with("fcall")).then_some(2),
+    }
+}

@@ -1,0 +1,6 @@
+//! What every command handler is written against: its description ([`spec`]) and its access to records ([`tx`]).
+
+pub mod flags;
+pub(crate) mod key_positions;
+pub(crate) mod spec;
+pub(crate) mod tx;

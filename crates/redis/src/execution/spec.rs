@@ -1,0 +1,163 @@
+//! The table of commands. Each file in `commands` brings its own rows.
+
+use std::pin::Pin;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+
+use crate::commands::FILES;
+use crate::execution::flags::{MAY_WRITE, NO_DATA, READ, WRITE};
+use crate::execution::tx::Tx;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
+
+pub(crate) const NONE: (i8, i8, i8) = (0, 0, 0);
+pub(crate) const ONE: (i8, i8, i8) = (1, 1, 1);
+pub(crate) const SECOND: (i8, i8, i8) = (2, 2, 1);
+pub(crate) const TWO: (i8, i8, i8) = (1, 2, 1);
+pub(crate) const ALL: (i8, i8, i8) = (1, -1, 1);
+pub(crate) const PAIRS: (i8, i8, i8) = (1, -1, 2);
+
+/// Several times as many as there are commands, so that few names collide.
+const SLOTS: usize = 1024;
+const NAME_BYTES_MAX: usize = 32;
+
+type Handler = for<'a> fn(&'a Tx, &'a [Bytes]) -> Pin<Box<dyn Future<Output = Result<Reply>> + 'a>>;
+type Wait = fn(&[Bytes]) -> Option<u64>;
+
+/// What a client of a secured node needs for a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// A key, and no grant.
+    Key,
+    /// These three are about the bucket.
+    Read,
+    Write,
+    Manage,
+    /// The channel at word 1.
+    Channel,
+}
+
+impl Need {
+    /// What the flags of a row say. A row whose flags say nothing does not compile.
+    pub(crate) const fn of(flags: u8) -> Self {
+        if flags & (WRITE | MAY_WRITE) != 0 {
+            Self::Write
+        } else if flags & READ != 0 {
+            Self::Read
+        } else {
+            assert!(
+                flags & NO_DATA != 0,
+                "a command says whether it reads, writes, or neither"
+            );
+            Self::Key
+        }
+    }
+}
+
+/// A command.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// In lower case.
+    pub name: &'static str,
+    /// Words with the name; negative: at least as many.
+    pub arity: i8,
+    /// See [`crate::execution::flags`].
+    pub flags: u8,
+    pub need: Need,
+    /// First key, last key (negative: from the end), step. Zeros if no key has a fixed place.
+    pub keys: (i8, i8, i8),
+    /// As Redis groups commands.
+    pub group: &'static str,
+    /// One line.
+    pub summary: &'static str,
+    pub(crate) handler: Handler,
+    pub(crate) wait: Option<Wait>,
+}
+
+/// A row of the table. The handler is an `async fn(&Tx, &[Bytes]) -> Result<Reply>`. It gets what follows the summary
+/// as further arguments.
+macro_rules! spec {
+    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $run:expr,
+        $summary:expr $(, $more:expr)* $(,)?) => {
+        $crate::execution::spec::Spec {
+            name: $name,
+            arity: $arity,
+            flags: $flags,
+            need: const { $crate::execution::spec::Need::of($flags) },
+            keys: $keys,
+            group: $group,
+            summary: $summary,
+            handler: |tx, words| Box::pin($run(tx, words $(, $more)*)),
+            wait: None,
+        }
+    };
+}
+pub(crate) use spec;
+
+impl Spec {
+    /// True if it may have this many words.
+    pub fn takes(&self, words: usize) -> bool {
+        let arity = usize::from(self.arity.unsigned_abs());
+        if self.arity < 0 { words >= arity } else { words == arity }
+    }
+
+    /// True if all the flags are set.
+    pub fn has(&self, flags: u8) -> bool {
+        self.flags & flags == flags
+    }
+
+    /// True if it must not run twice.
+    pub fn may_write(&self) -> bool {
+        self.flags & (WRITE | MAY_WRITE) != 0
+    }
+
+    /// True if some form of it waits.
+    pub fn is_blocking(&self) -> bool {
+        self.wait.is_some()
+    }
+
+    /// For a command that needs something other than its flags say.
+    pub(crate) const fn needing(self, need: Need) -> Self {
+        Self { need, ..self }
+    }
+
+    pub(crate) const fn blocking(self, wait: Wait) -> Self {
+        Self {
+            wait: Some(wait),
+            ..self
+        }
+    }
+}
+
+/// All commands.
+pub fn commands() -> impl Iterator<Item = &'static Spec> {
+    FILES.iter().copied().flatten()
+}
+
+/// The command of this name, in any case.
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    static TABLE: LazyLock<[Option<&Spec>; SLOTS]> = LazyLock::new(|| {
+        let mut table = [None; SLOTS];
+        for spec in commands() {
+            table[slot(&table, spec.name.as_bytes())] = Some(spec);
+        }
+        table
+    });
+    TABLE[slot(&TABLE, name)]
+}
+
+/// The milliseconds that a well-formed blocking command may wait; `u64::MAX` is for ever.
+pub fn wait_of(words: &[Bytes]) -> Option<u64> {
+    find(words.first()?).filter(|spec| spec.takes(words.len()))?.wait?(words)
+}
+
+/// The slot that holds the name, or the free one where it belongs.
+fn slot(table: &[Option<&Spec>; SLOTS], name: &[u8]) -> usize {
+    let letters = name.iter().take(NAME_BYTES_MAX);
+    let mut slot = letters.fold(0, |hash, &byte| (hash * 31 + usize::from(byte | 0x20)) % SLOTS);
+    while table[slot].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
+        slot = (slot + 1) % SLOTS;
+    }
+    slot
+}

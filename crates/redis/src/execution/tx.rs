@@ -1,0 +1,135 @@
+//! What a command sees: the job's records ([`torc_txn::Tx`]), and the other commands.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Deref;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::limits::PAUSE_WORK;
+
+use crate::execution::flags::GROWS;
+use crate::execution::spec::{Spec, find};
+use crate::interpreter::Interpreter;
+use crate::jobs::language::Redis;
+use crate::notifications;
+use crate::protocol::caller::Caller;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::glob::Matching;
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
+
+pub(crate) struct Tx {
+    records: Rc<torc_txn::Tx>,
+    redis: Rc<Redis>,
+    /// The job is a pipeline of one command.
+    pub is_single: Cell<bool>,
+    caller: RefCell<Option<Caller>>,
+}
+
+impl Deref for Tx {
+    type Target = torc_txn::Tx;
+
+    fn deref(&self) -> &torc_txn::Tx {
+        &self.records
+    }
+}
+
+impl Tx {
+    pub(crate) fn new(records: Rc<torc_txn::Tx>, redis: Rc<Redis>) -> Self {
+        Self {
+            records,
+            redis,
+            is_single: Cell::new(false),
+            caller: RefCell::new(None),
+        }
+    }
+
+    pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
+        self.redis.interpreter.as_deref()
+    }
+
+    /// Who has sent the job's current command, if the job says so. Otherwise its node has checked all there is.
+    pub(crate) fn caller(&self) -> Option<Caller> {
+        self.caller.borrow().clone()
+    }
+
+    /// Makes these words of the job its current command.
+    pub(crate) fn begin(&self, words: &mut [Bytes]) {
+        self.caller.replace(Caller::take_from(words));
+    }
+
+    /// Runs a command, also from within another one. If the command fails, it has written nothing.
+    pub(crate) async fn call(&self, words: &[Bytes]) -> Reply {
+        self.work(1 + words.len() / 16).await;
+        let spec = match self.admit(words) {
+            Ok(spec) => spec,
+            Err(error) => return error.into(),
+        };
+        let notifies = self.has_events();
+        if notifies {
+            Box::pin(notifications::on_read(self, spec, words)).await;
+        }
+        let reply = self.operation((spec.handler)(self, words)).await;
+        if notifies {
+            notifications::notify(self, spec.name, words);
+        }
+        reply.unwrap_or_else(Reply::from)
+    }
+
+    /// The command, if it may run.
+    pub(crate) fn admit(&self, words: &[Bytes]) -> Result<&'static Spec> {
+        let name = words.first().map_or(&[][..], |name| name);
+        let spec = find(name).ok_or_else(|| Error::new(format!("ERR unknown command '{}'", name.shown())))?;
+        if !spec.takes(words.len()) {
+            Err(Error::arity(spec.name))
+        } else if spec.may_write() && !self.may_write() {
+            Err(Error::fixed(
+                "ERR Write commands are not allowed from read-only scripts.",
+            ))
+        } else if spec.has(GROWS) {
+            self.check_room().map(|()| spec)
+        } else {
+            Ok(spec)
+        }
+    }
+
+    /// Refuses to add data to a full disk or a full bucket.
+    pub(crate) fn check_room(&self) -> Result<()> {
+        if self.moment().is_full {
+            Err(Error::FULL)
+        } else if self.is_out_of_room() {
+            Err(Error::OUT_OF_ROOM)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Refuses to store what some member could not read.
+    pub(crate) fn check_members(&self, what: &str) -> Result<()> {
+        if self.moment().has_old_members {
+            return Err(Error::new(format!(
+                "ERR {what} can be used once all nodes are upgraded"
+            )));
+        }
+        Ok(())
+    }
+
+    /// False if the command is part of a pipeline, transaction or script.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.is_single.get() && !self.is_nested()
+    }
+
+    /// `glob::matches` with pauses.
+    pub(crate) async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
+        const STEPS_PER_UNIT: usize = 256;
+        let mut matching = Matching::default();
+        loop {
+            let mut steps = PAUSE_WORK * STEPS_PER_UNIT;
+            let result = matching.go_on(pattern, text, &mut steps);
+            self.work(PAUSE_WORK - steps / STEPS_PER_UNIT).await;
+            if let Some(is_match) = result {
+                return is_match;
+            }
+        }
+    }
+}

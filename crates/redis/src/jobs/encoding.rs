@@ -1,0 +1,388 @@
+//! The encoding of a Redis job: the batch of commands that a connection sends to the leader at once.
+//!
+//! ```text
+//! body of a job:  only in a transaction: count, (key, revision)... | command...
+//! command:        count of words | word...
+//! ```
+
+use bytes::Bytes;
+use torc_txn::codec::{Reader, put_bytes, put_number};
+use torc_txn::{Job, JobWriter, Language};
+
+use crate::execution::flags::SCRIPT;
+use crate::execution::key_positions::key_places;
+use crate::execution::spec::{NONE, ONE, Spec, find};
+use crate::jobs::language::Redis;
+use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
+use crate::memcached;
+use crate::protocol::caller::Caller;
+
+/// A job as a pipeline or a transaction.
+///
+/// Each command of a pipeline is all or nothing. A pipeline may end early: it then has fewer replies, at least one,
+/// and the caller submits the rest. A transaction has one reply: an array, `NilArray` if a watched key has changed, or
+/// an error if it has met a limit and written nothing.
+pub trait RedisJob {
+    /// One command.
+    fn of(words: &[&[u8]]) -> Self;
+    /// The watched keys, each with the revision that `TORC.WATCH` answered.
+    fn watched(&self) -> Vec<(Bytes, u64)>;
+    /// The words of each command.
+    fn commands(&self) -> impl Iterator<Item = Vec<Bytes>>;
+    /// The name of each command.
+    fn names(&self) -> impl Iterator<Item = &[u8]>;
+    /// What is left of a pipeline after so many commands.
+    fn after(&self, commands: usize) -> Self;
+    /// A pipeline of the commands at whose places `is_wanted` is true.
+    fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self;
+    /// How many commands it has.
+    fn count(&self) -> usize;
+}
+
+impl RedisJob for Job {
+    fn of(words: &[&[u8]]) -> Self {
+        let mut builder = JobBuilder::pipeline();
+        builder.push(words);
+        builder.finish()
+    }
+
+    fn watched(&self) -> Vec<(Bytes, u64)> {
+        let mut watched = Vec::new();
+        open(self, |key, revision| {
+            watched.push((self.as_bytes().slice_ref(key), revision))
+        });
+        watched
+    }
+
+    fn commands(&self) -> impl Iterator<Item = Vec<Bytes>> {
+        let mut reader = open(self, |_, _| {});
+        std::iter::from_fn(move || {
+            let reader = reader.as_mut()?;
+            (0..reader.number()?).map(|_| reader.bytes()).collect()
+        })
+    }
+
+    fn names(&self) -> impl Iterator<Item = &[u8]> {
+        let mut reader = open(self, |_, _| {});
+        std::iter::from_fn(move || {
+            let reader = reader.as_mut()?;
+            let (words, name) = (reader.number()?, reader.slice()?);
+            (1..words).try_for_each(|_| reader.slice().map(drop))?;
+            Some(Caller::name_in(name))
+        })
+    }
+
+    fn after(&self, commands: usize) -> Self {
+        let rest = open(self, |_, _| {}).and_then(|mut reader| {
+            (0..commands).try_for_each(|_| skip_command(&mut reader))?;
+            Some(reader.rest())
+        });
+        let mut writer = JobWriter::new(Redis::ID);
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        writer.out().extend_from_slice(&rest.unwrap_or_default());
+        writer.finish().declaring(first_key)
+    }
+
+    fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self {
+        let (mut commands, mut writer) = (Commands::new(self.body()), JobWriter::new(Redis::ID));
+        let mut place = 0;
+        while let Some(command) = commands.read() {
+            if is_wanted(place) {
+                command.append_to(&mut writer);
+            }
+            place += 1;
+        }
+        writer.finish().declaring(first_key)
+    }
+
+    fn count(&self) -> usize {
+        let mut reader = open(self, |_, _| {});
+        std::iter::from_fn(|| skip_command(reader.as_mut()?)).count()
+    }
+}
+
+/// Checks a job that another node has sent.
+pub(crate) fn checked(job: Job) -> Option<Job> {
+    let mut reader = open(&job, |_, _| {})?;
+    while !reader.is_empty() {
+        skip_command(&mut reader)?;
+    }
+    Some(job.declaring(first_key))
+}
+
+/// Reads the name of a command, and says where its keys are. Of a script's keys that is only the first.
+fn places_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
+    Some(match find(reader.slice()?) {
+        Some(spec) if spec.has(SCRIPT) => {
+            let mut rest = reader.clone();
+            let count = rest.slice().and_then(|_| rest.slice());
+            if matches!(count, None | Some(b"0")) {
+                NONE
+            } else {
+                (3, 3, 1)
+            }
+        }
+        Some(spec) => spec.keys,
+        None => NONE,
+    })
+}
+
+/// The first key of the first command, if it has a fixed place.
+fn first_key(job: &Job) -> Option<&[u8]> {
+    let mut reader = open(job, |_, _| {})?;
+    let words = reader.number()?;
+    let place = u64::try_from(places_of(&mut reader)?.0)
+        .ok()
+        .filter(|place| (1..words).contains(place))?;
+    for _ in 1..place {
+        reader.slice()?;
+    }
+    reader.slice()
+}
+
+/// The keys that have fixed places in the commands, but for the first one and those that repeat the one before.
+pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
+    let (mut keys, mut last) = (Vec::new(), None);
+    let mut read_all = || {
+        let (mut reader, mut words_left) = (open(job, |_, _| {})?, LOOKED_AT_WORDS_MAX);
+        loop {
+            let words = count(&mut reader).filter(|words| *words > 0)? as i64;
+            let places = places_of(&mut reader)?;
+            let (first, end, step) = (i64::from(places.0), i64::from(places.1), i64::from(places.2));
+            let end = if end < 0 { words + end } else { end };
+            words_left = words_left.checked_sub(1)?;
+            for place in 1..words {
+                let word = reader.slice()?;
+                words_left = words_left.checked_sub(1)?;
+                let is_key = (first..=end).contains(&place) && (step == 1 || (place - first) % step.max(1) == 0);
+                if is_key && last.replace(word).is_some_and(|before| before != word) {
+                    keys.push(word);
+                }
+            }
+        }
+    };
+    let _: Option<()> = read_all();
+    keys
+}
+
+/// See [`Language::declare`].
+pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+    let (mut keys, mut may_write) = (Vec::new(), false);
+    let mut commands = Commands::new(open(job, |key, _| keys.push(key))?);
+    while let Some(command) = commands.read() {
+        commands.add_keys(&command, &mut keys);
+        if !job.is_transaction() {
+            if !visit(&keys) {
+                let left = command.encoded.len() + commands.reader.left().len();
+                return Some(job.without_last(left, may_write).declaring(first_key));
+            }
+            keys.clear();
+        }
+        may_write |= command.may_write();
+    }
+    if job.is_transaction() {
+        visit(&keys);
+    }
+    // The rest of a pipeline may have no write left. As a writer, a DBSIZE or KEYS in it would lock all slots.
+    (job.may_write() && !may_write).then(|| job.without_last(0, false).declaring(first_key))
+}
+
+/// See [`Language::divide`].
+pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+    let (mut commands, mut keys, mut parts) = (Commands::new(job.body()), Vec::new(), Vec::new());
+    while let Some(command) = commands.read().filter(|command| !command.computes_keys()) {
+        keys.clear();
+        commands.add_keys(&command, &mut keys);
+        let Some(part) = part_of(&keys) else { break };
+        if part == parts.len() {
+            parts.push(JobWriter::new(Redis::ID));
+        }
+        command.append_to(&mut parts[part]);
+    }
+    (parts.into_iter().map(|part| part.finish().declaring(first_key))).collect()
+}
+
+/// Reads the commands of a job without copying them.
+struct Commands<'a> {
+    reader: Reader<'a>,
+    /// Those of the last command.
+    words: Vec<&'a [u8]>,
+}
+
+struct Command<'a> {
+    encoded: &'a [u8],
+    spec: Option<&'static Spec>,
+}
+
+impl<'a> Commands<'a> {
+    fn new(reader: Reader<'a>) -> Self {
+        let words = Vec::new();
+        Self { reader, words }
+    }
+
+    fn read(&mut self) -> Option<Command<'a>> {
+        let left = self.reader.left();
+        self.words.clear();
+        for _ in 0..count(&mut self.reader)? {
+            self.words.push(self.reader.slice()?);
+        }
+        Some(Command {
+            encoded: &left[..left.len() - self.reader.left().len()],
+            spec: self.words.first().and_then(|name| find(Caller::name_in(name))),
+        })
+    }
+
+    /// Adds the keys that the last command names.
+    fn add_keys(&self, last: &Command<'_>, keys: &mut Vec<&'a [u8]>) {
+        let words = &self.words;
+        let Some(spec) = last.spec.filter(|spec| spec.takes(words.len())) else {
+            return;
+        };
+        if spec.keys == ONE && !crate::are_movable(spec.name) {
+            keys.extend(words.get(1));
+        } else if spec.name.starts_with("torc.mc") {
+            keys.extend(memcached::keys_in(words[1]));
+        } else {
+            let places = key_places(spec.name, spec.keys, words).unwrap_or_default();
+            keys.extend(places.into_iter().filter_map(|place| words.get(place)));
+        }
+    }
+}
+
+impl Command<'_> {
+    fn may_write(&self) -> bool {
+        self.spec.is_some_and(Spec::may_write)
+    }
+
+    /// True if it may use keys that it does not name.
+    fn computes_keys(&self) -> bool {
+        (self.spec).is_some_and(|spec| spec.has(SCRIPT) || matches!(spec.name, "sort" | "sort_ro"))
+    }
+
+    fn append_to(&self, writer: &mut JobWriter) {
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        writer.out().extend_from_slice(self.encoded);
+    }
+}
+
+/// Reads up to the first command.
+fn open<'a>(job: &'a Job, mut on_watched: impl FnMut(&'a [u8], u64)) -> Option<Reader<'a>> {
+    let mut reader = job.body();
+    if job.is_transaction() {
+        for _ in 0..count(&mut reader)? {
+            on_watched(reader.slice()?, reader.number()?);
+        }
+    }
+    Some(reader)
+}
+
+fn count(reader: &mut Reader<'_>) -> Option<u64> {
+    reader.number().filter(|&count| count <= WORDS_MAX as u64)
+}
+
+fn skip_command(reader: &mut Reader<'_>) -> Option<()> {
+    (0..count(reader)?).try_for_each(|_| reader.slice().map(drop))
+}
+
+/// Builds a job. The caller keeps it within its [`JobLimits`](torc_txn::JobLimits) and `WORDS_MAX`.
+#[derive(Clone, Debug)]
+pub struct JobBuilder {
+    writer: JobWriter,
+    commands: usize,
+}
+
+impl JobBuilder {
+    /// Commands that run one after the other.
+    pub fn pipeline() -> Self {
+        Self {
+            writer: JobWriter::new(Redis::ID),
+            commands: 0,
+        }
+    }
+
+    /// Commands that run as one, unless a watched key has changed after its revision.
+    pub fn transaction(watched: &[(Bytes, u64)]) -> Self {
+        let mut writer = JobWriter::new(Redis::ID);
+        writer.set_transaction();
+        put_number(writer.out(), watched.len() as u64);
+        for (key, revision) in watched {
+            put_bytes(writer.out(), key);
+            put_number(writer.out(), *revision);
+        }
+        Self { writer, commands: 0 }
+    }
+
+    /// Adds a command, its name first.
+    pub fn push(&mut self, words: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: ExactSizeIterator>) {
+        self.push_for(None, words);
+    }
+
+    /// Adds a command, and what its caller may do. Leaders of release 0.3 know no callers.
+    pub fn push_for(
+        &mut self,
+        caller: Option<&Caller>,
+        words: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: ExactSizeIterator>,
+    ) {
+        let words = words.into_iter();
+        put_number(self.writer.out(), words.len() as u64);
+        for (place, word) in words.enumerate() {
+            if place == 0 && find(word.as_ref()).is_some_and(Spec::may_write) {
+                self.writer.set_may_write();
+            }
+            match caller {
+                Some(caller) if place == 0 => put_bytes(self.writer.out(), &caller.sign(word.as_ref())),
+                _ => put_bytes(self.writer.out(), word.as_ref()),
+            }
+        }
+        self.commands += 1;
+    }
+
+    /// The size of the job so far.
+    pub fn bytes(&self) -> usize {
+        self.writer.bytes()
+    }
+
+    /// How many commands it has so far.
+    pub fn commands(&self) -> usize {
+        self.commands
+    }
+
+    pub fn finish(self) -> Job {
+        self.writer.finish().declaring(first_key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_keys_are_those_with_fixed_places_after_the_first() {
+        let mut builder = JobBuilder::pipeline();
+        for line in [
+            "get a",
+            "incr a",
+            "mset b 1 c 2",
+            "ping d",
+            "unknown e",
+            "mget f g",
+            "set h i",
+        ] {
+            builder.push(Vec::from_iter(line.split(' ')));
+        }
+        assert_eq!(later_keys(&builder.finish()), [b"b", b"c", b"f", b"g", b"h"]);
+    }
+
+    #[test]
+    fn a_command_without_words_ends_the_search_for_keys() {
+        // Read from the wrong place, this word is a command of 2^63 words.
+        let mut builder = JobBuilder::pipeline();
+        builder.push([""; 0]);
+        builder.push([b"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01\x04mget"]);
+        assert!(later_keys(&checked(builder.finish()).unwrap()).is_empty());
+    }
+}

@@ -1,0 +1,163 @@
+//! Redis as a language of jobs: pipelines and transactions of commands.
+
+use std::rc::Rc;
+
+use torc_txn::kv::ListedPage;
+use torc_txn::{Job, Language, LanguageId, Languages, Trim};
+
+use crate::collection::{field_expiry, trims};
+use crate::commands::collections::additions::Additions;
+use crate::commands::keys::scans;
+use crate::execution::tx::Tx;
+use crate::interpreter::Interpreter;
+use crate::jobs::encoding::{self, RedisJob};
+use crate::notifications::notify;
+use crate::protocol::reply::{Encoder, Reply};
+
+#[derive(Default)]
+pub struct Redis {
+    /// Without one, scripts are refused.
+    pub interpreter: Option<Rc<dyn Interpreter>>,
+}
+
+impl From<Redis> for Languages {
+    fn from(redis: Redis) -> Self {
+        Self::default().with(redis)
+    }
+}
+
+impl Language for Redis {
+    const ID: LanguageId = LanguageId(0);
+
+    fn check(&self, job: Job) -> Option<Job> {
+        encoding::checked(job)
+    }
+
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        encoding::later_keys(job)
+    }
+
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        encoding::declare(job, visit)
+    }
+
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        encoding::divide(job, part_of)
+    }
+
+    /// See [`Operation::job_at_revision`](crate::jobs::operations::Operation::job_at_revision).
+    fn listed_page(&self, job: &Job) -> Option<ListedPage> {
+        if job.may_write() || !job.watched().is_empty() {
+            return None;
+        } else if !job.is_transaction() {
+            return scans::page_of_pipeline(job);
+        }
+        let mut commands = job.commands();
+        let is_named = |words: &[bytes::Bytes], name: &str| words.first().is_some_and(|first| first == name);
+        let list = commands.next().filter(|words| is_named(words, "TORC.KVKEYS"))?;
+        let page = if list.len() > 2 {
+            ListedPage::Later
+        } else {
+            ListedPage::First
+        };
+        commands.all(|words| is_named(&words, "TORC.WATCH")).then_some(page)
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
+        let tx = Tx::new(tx, self);
+        notify_of_deletions(&tx);
+        if job.is_transaction() {
+            transaction(&tx, job).await
+        } else {
+            pipeline(&tx, job).await
+        }
+    }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<torc_txn::Tx>) -> bool {
+        let tx = Tx::new(tx, self);
+        notify_of_deletions(&tx);
+        let is_more = field_expiry::sweep(&tx).await;
+        notify_of_deletions(&tx);
+        is_more
+    }
+
+    async fn sweep_trim(self: Rc<Self>, tx: Rc<torc_txn::Tx>, trim: Trim, work_max: usize) -> bool {
+        trims::sweep(&Tx::new(tx, self), trim, work_max).await
+    }
+
+    fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
+        Encoder::push_error(replies, error.into());
+    }
+}
+
+/// For the keys that have expired or were evicted outside a command.
+fn notify_of_deletions(tx: &Tx) {
+    if tx.has_events() {
+        notify(tx, "", &[]);
+        tx.settle();
+    }
+}
+
+async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
+    let (mut commands, mut encoder) = (job.commands().peekable(), Encoder::default());
+    // Additions that have failed together.
+    let mut singles = Vec::new().into_iter();
+    let mut is_first = true;
+    loop {
+        let may_gather = singles.len() == 0;
+        let Some(mut words) = singles.next().or_else(|| commands.next()) else {
+            return Ok(());
+        };
+        if may_gather
+            && !tx.has_events()
+            && let Some(additions) = Additions::gather(&mut words, &mut commands)
+        {
+            let Some(replies) = additions.run(tx).await else {
+                singles = additions.commands.into_iter();
+                continue;
+            };
+            (replies.iter()).try_for_each(|reply| answer(tx, &mut encoder, reply, 0))?;
+        } else {
+            tx.is_single.set(is_first && may_gather && commands.peek().is_none());
+            tx.begin(&mut words);
+            answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
+        }
+        if (singles.len() == 0 && commands.peek().is_none()) || tx.should_yield() {
+            return Ok(());
+        }
+        tx.settle();
+        is_first = false;
+    }
+}
+
+async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
+    let mut encoder = Encoder::default();
+    for (key, revision) in job.watched() {
+        if !tx.is_unchanged(&key, revision).await? {
+            notify_of_deletions(tx);
+            return answer(tx, &mut encoder, &Reply::NilArray, 0);
+        }
+    }
+    // A full disk or bucket refuses the whole. Otherwise a transaction that moves something would only take it away.
+    if let Err(full) = tx.check_room() {
+        for words in job.commands() {
+            tx.work(1 + words.len() / 16).await;
+            if tx.admit(&words).is_err_and(|error| error == full) {
+                return answer(tx, &mut encoder, &full.into(), 0);
+            }
+        }
+    }
+    tx.reply(|out, _| {
+        encoder.begin_array(out, job.count());
+        true
+    })?;
+    for mut words in job.commands() {
+        tx.begin(&mut words);
+        answer(tx, &mut encoder, &tx.call(&words).await, 1)?;
+    }
+    Ok(())
+}
+
+fn answer(tx: &Tx, encoder: &mut Encoder, reply: &Reply, depth: usize) -> torc_txn::Result<()> {
+    tx.reply(|out, bytes_max| encoder.push(out, reply, depth, bytes_max).is_ok())
+}

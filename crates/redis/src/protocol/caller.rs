@@ -1,0 +1,91 @@
+//! What the caller of a script may do. A script runs at the leader, far from the connection, so its job carries that in
+//! the place of the command's name. No command has such a name: a client can't send one, and a leader that does not
+//! know the form runs nothing.
+//!
+//! ```text
+//! 0x00 | name | space | `w` if it may write, else `r` | (space | channel, or a prefix and `*`)...
+//! ```
+
+use bytes::Bytes;
+
+use crate::protocol::error::{Error, Result};
+use crate::protocol::word::Word;
+
+const MARK: u8 = 0;
+
+/// The rights of a client of a secured node, as far as a script needs them. It may read the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller(Bytes);
+
+impl Caller {
+    /// Each of `channels` is a name without spaces, or a prefix and `*`.
+    pub fn new(may_write: bool, channels: impl IntoIterator<Item: AsRef<str>>) -> Self {
+        let mut text = String::from(if may_write { "w" } else { "r" });
+        for channel in channels {
+            text.extend([" ", channel.as_ref()]);
+        }
+        Self(text.into())
+    }
+
+    /// What stands in a job for the name of a command that it has sent.
+    pub(crate) fn sign(&self, name: &[u8]) -> Vec<u8> {
+        [&[MARK], name, b" ", &self.0].concat()
+    }
+
+    /// The name of a command in a job, signed or not.
+    pub(crate) fn name_in(word: &[u8]) -> &[u8] {
+        match word {
+            [MARK, signed @ ..] => signed.split(|byte| *byte == b' ').next().unwrap_or(signed),
+            name => name,
+        }
+    }
+
+    /// The caller of a command in a job, if it has one. The command gets its name back.
+    pub(crate) fn take_from(words: &mut [Bytes]) -> Option<Self> {
+        let first = words.first_mut().filter(|first| first.first() == Some(&MARK))?;
+        let space = first.iter().position(|byte| *byte == b' ')?;
+        let caller = Self(first.slice(space + 1..));
+        *first = first.slice(1..space);
+        Some(caller)
+    }
+
+    /// The most bytes that it adds to a command in a job.
+    pub fn bytes(&self) -> usize {
+        self.0.len() + 4
+    }
+
+    pub fn may_write(&self) -> bool {
+        self.0.starts_with(b"w")
+    }
+
+    pub fn may_publish(&self, channel: &[u8]) -> bool {
+        let mut granted = self.0.split(|byte| *byte == b' ').skip(1);
+        !is_reserved(channel)
+            && granted.any(|names| match names.strip_suffix(b"*") {
+                Some(prefix) => channel.starts_with(prefix),
+                None => channel == names,
+            })
+    }
+
+    pub(crate) fn check_channel(&self, channel: &[u8]) -> Result<()> {
+        const REFUSAL: &str = "NOPERM No permissions to access a channel";
+        if self.may_publish(channel) {
+            return Ok(());
+        }
+        Err(Error::new(if is_reserved(channel) {
+            format!("{REFUSAL}: no client may publish to Sentinel's channels")
+        } else {
+            let shown = channel.shown();
+            format!("{REFUSAL}: this needs the grant 'channels:{shown}'; `torc user grant` gives it")
+        }))
+    }
+}
+
+/// A secured node keeps every name for Sentinel that looks like one of its events. `torc_core::access` has the same
+/// rule for connections, and a test of the Redis port compares the two.
+fn is_reserved(channel: &[u8]) -> bool {
+    match channel {
+        [b'+' | b'-', event @ ..] => !event.is_empty() && event.iter().all(|byte| matches!(byte, b'a'..=b'z' | b'-')),
+        _ => channel.starts_with(b"__sentinel__:"),
+    }
+}

@@ -1,0 +1,12 @@
+//! What clients see of Redis's protocol: replies, errors, the syntax of arguments, and names with a special meaning.
+//!
+//! Nothing here reads or writes a record.
+
+pub(crate) mod caller;
+pub(crate) mod channels;
+pub(crate) mod error;
+pub mod glob;
+pub mod number;
+pub(crate) mod reply;
+pub mod wire;
+pub(crate) mod word;

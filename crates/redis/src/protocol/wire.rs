@@ -1,0 +1,86 @@
+//! The client's side of RESP2: commands out, replies in. A server's stream to its replicas has the form of replies too.
+
+use std::io::{self, BufRead, ErrorKind, Read};
+
+use bytes::Bytes;
+
+use crate::limits::REPLY_DEPTH_MAX;
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
+
+const LINE_BYTES_MAX: u64 = 64 << 10;
+/// The memory of one reply: twice the longest string that Redis takes by default.
+const REPLY_BYTES_MAX: u64 = 1 << 30;
+
+/// Appends a command.
+pub fn write_command(out: &mut Vec<u8>, words: &[impl AsRef<[u8]>]) {
+    out.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
+    for word in words.iter().map(AsRef::as_ref) {
+        out.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
+        out.extend_from_slice(word);
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// The next line that is not empty, without its end. A server sends empty ones while it prepares a snapshot.
+///
+/// # Errors
+/// Those of the source; `InvalidData` if the line is too long.
+pub fn read_line(source: &mut impl BufRead) -> io::Result<Bytes> {
+    loop {
+        let mut line = Vec::new();
+        let length = source.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
+        if line.pop() != Some(b'\n') {
+            return Err(if (length as u64) < LINE_BYTES_MAX {
+                ErrorKind::UnexpectedEof.into()
+            } else {
+                malformed()
+            });
+        }
+        line.pop_if(|last| *last == b'\r');
+        if !line.is_empty() {
+            return Ok(line.into());
+        }
+    }
+}
+
+/// # Errors
+/// Those of the source; `InvalidData` if this is no RESP2, or too much of it.
+pub fn read_reply(source: &mut impl BufRead) -> io::Result<Reply> {
+    read_nested(source, 0, &mut { REPLY_BYTES_MAX })
+}
+
+fn read_nested(source: &mut impl BufRead, depth: usize, room: &mut u64) -> io::Result<Reply> {
+    let line = read_line(source)?;
+    let mut charge = |bytes: u64| room.checked_sub(bytes).map(|left| *room = left).ok_or_else(malformed);
+    charge((size_of::<Reply>() + line.len()) as u64)?;
+    Ok(match (line[0], number::integer(&line[1..])) {
+        (b'+', _) => Reply::Status(line.slice(1..)),
+        (b'-', _) => Reply::Error(line.slice(1..)),
+        (b':', Some(number)) => Reply::Integer(number),
+        (b'$', Some(-1)) => Reply::Nil,
+        (b'*', Some(-1)) => Reply::NilArray,
+        (b'$', Some(length @ 0..)) => {
+            charge(length as u64)?;
+            let mut text = Vec::with_capacity((length as u64).min(LINE_BYTES_MAX) as usize + 2);
+            if source.take(length as u64 + 2).read_to_end(&mut text)? < length as usize + 2 {
+                return Err(ErrorKind::UnexpectedEof.into());
+            }
+            (text.drain(length as usize..).eq(*b"\r\n"))
+                .then_some(())
+                .ok_or_else(malformed)?;
+            Reply::bulk(text)
+        }
+        (b'*', Some(count @ 0..)) if depth < REPLY_DEPTH_MAX => Reply::Array(
+            (0..count)
+                .map(|_| read_nested(source, depth + 1, room))
+                .collect::<io::Result<_>>()?,
+        ),
+        _ => return Err(malformed()),
+    })
+}
+
+fn malformed() -> io::Error {
+    let why = format!("it does not speak Redis's protocol, or has sent a reply of more than {REPLY_BYTES_MAX} bytes");
+    io::Error::new(ErrorKind::InvalidData, why)
+}
