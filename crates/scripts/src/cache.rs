@@ -7,9 +7,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::limits::CACHE_BYTES_MAX;
-use crate::meter;
-use crate::syntax::{self, Chunk};
-use crate::value::Text;
+use crate::metering::meter;
+use crate::syntax;
+use crate::vm::syntax_tree::Chunk;
+use crate::vm::value::Text;
 use crate::vm::{Result, Vm};
 
 /// The length comes first because it is quick to compare. Then the source's name and the text.

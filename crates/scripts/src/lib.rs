@@ -7,17 +7,14 @@
 
 #![warn(unreachable_pub)]
 mod cache;
-mod heap;
 mod library;
 mod limits;
-mod meter;
+mod metering;
 mod number;
 mod replies;
 mod script;
 mod syntax;
-mod table;
 mod task;
-mod value;
 mod vm;
 
 pub use script::{Lua, is_guarded};

@@ -1,7 +1,7 @@
 //! Numbers as C reads and prints them, because Lua leaves both to C.
 
 use crate::limits::NUMBER_BYTES_MAX;
-use crate::meter;
+use crate::metering::meter;
 
 /// The steps of printing one digit of a fraction, which takes long arithmetic.
 const DIGIT_STEPS: usize = 8;

@@ -6,10 +6,10 @@ use torc_redis::limits::REPLY_DEPTH_MAX;
 use torc_redis::number::double_text;
 
 use crate::limits::ERROR_BYTES_MAX;
-use crate::meter::{self, Held};
+use crate::metering::meter::{self, Held};
 use crate::number;
-use crate::table::Table;
-use crate::value::{Text, Value};
+use crate::vm::table::Table;
+use crate::vm::value::{Text, Value};
 use crate::vm::{Result, Vm};
 
 pub(crate) fn to_value(vm: &Vm, reply: Reply) -> Result<Value> {

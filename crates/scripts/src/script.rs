@@ -12,8 +12,9 @@ use torc_redis::interpreter::{End, Interpreter, Script, Stop, Task};
 use crate::cache::Cache;
 use crate::library::Libraries;
 use crate::limits::{MEMORY_BYTES_MAX, STACK_BYTES, STEPS_PER_US};
+use crate::metering::{heap, meter};
+use crate::task;
 use crate::vm::{Context, Fault, Fiber, Need, Resume};
-use crate::{heap, meter, task};
 
 thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };

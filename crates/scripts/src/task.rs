@@ -6,8 +6,8 @@ use torc_redis::interpreter::{End, Goal, Task};
 use crate::cache::Cache;
 use crate::library::{Registry, plain_text};
 use crate::replies;
-use crate::table::Table;
-use crate::value::{Code, Function, Value};
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Value};
 use crate::vm::{Fault, Raised, Result, Vm};
 
 pub(crate) fn perform(vm: &Vm, cache: &Cache, task: &Task) -> Result<End> {

@@ -2,12 +2,15 @@
 
 use std::rc::Rc;
 
-use crate::library::{Buffer, Call, Functions, Results, none, one};
+use crate::library::buffer::Buffer;
+use crate::library::{Functions, Results, none, one};
 use crate::limits::MEMORY_BYTES_MAX;
-use crate::table::Table;
-use crate::value::{Code, Function, Text, Value};
+use crate::metering::meter;
 use crate::vm::Result;
-use crate::{meter, number, syntax};
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Text, Value};
+use crate::{number, syntax};
 
 const FUNCTIONS: Functions = &[
     ("assert", assert),

@@ -1,7 +1,8 @@
 //! The library `bit` (LuaBitOp): operations on signed numbers of 32 bits.
 
-use crate::library::{Call, Functions, Results, one};
+use crate::library::{Functions, Results, one};
 use crate::vm::Result;
+use crate::vm::call::Call;
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("tobit", |call| one(bits(call, 1)?)),

@@ -1,7 +1,7 @@
 //! A string that is being built. It counts as memory, and each addition is a tick.
 
-use crate::meter::Held;
-use crate::value::Value;
+use crate::metering::meter::Held;
+use crate::vm::value::Value;
 use crate::vm::{Result, Vm};
 
 /// A long addition may pause after each piece.

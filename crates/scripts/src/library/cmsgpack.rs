@@ -1,9 +1,11 @@
 //! The library `cmsgpack`: MessagePack without its binary and extension types.
 
-use crate::library::{Buffer, Call, Functions, Results, one};
+use crate::library::buffer::Buffer;
+use crate::library::{Functions, Results, one};
 use crate::number;
-use crate::table::Table;
-use crate::value::Value;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 use crate::vm::{Result, Vm};
 
 pub(crate) const FUNCTIONS: Functions = &[

@@ -6,12 +6,13 @@ use std::rc::Rc;
 
 use corosensei::stack::DefaultStack;
 
-use crate::heap::{self, Holder};
 use crate::library::base::protected;
-use crate::library::{Call, Functions, Results, one};
+use crate::library::{Functions, Results, one};
 use crate::limits::COROUTINE_STACK_BYTES;
-use crate::meter::Held;
-use crate::value::{Code, Function, Value};
+use crate::metering::heap::{self, Holder};
+use crate::metering::meter::Held;
+use crate::vm::call::Call;
+use crate::vm::value::{Code, Function, Value};
 use crate::vm::{Fault, Fiber, Need, Result, Resume, Vm};
 
 pub(crate) const FUNCTIONS: Functions = &[

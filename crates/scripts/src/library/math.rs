@@ -2,8 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::library::{Call, Functions, Results, none, one};
-use crate::table::Table;
+use crate::library::{Functions, Results, none, one};
+use crate::vm::call::Call;
+use crate::vm::table::Table;
 
 const FUNCTIONS: Functions = &[
     ("abs", |call| one(call.number(1)?.abs())),

@@ -3,16 +3,12 @@
 mod base;
 mod bit;
 mod buffer;
-mod call;
 mod cjson;
 mod cmsgpack;
 mod coroutine;
-mod format;
 mod math;
-mod pattern;
 mod redis;
-mod registry;
-mod search;
+mod register_function;
 mod string;
 mod structs;
 mod table;
@@ -20,14 +16,13 @@ mod table;
 use std::rc::Rc;
 
 pub(crate) use base::plain_text;
-use buffer::Buffer;
-pub(crate) use call::Call;
 pub(crate) use coroutine::Thread;
-pub(crate) use registry::Registry;
+pub(crate) use register_function::Registry;
 
-use crate::table::Table;
-use crate::value::{Function, Value};
 use crate::vm::Result;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::{Function, Value};
 
 type Results = Result<Vec<Value>>;
 pub(crate) type Native = fn(&Call) -> Results;
@@ -66,7 +61,7 @@ impl Default for Libraries {
         }
         Libraries {
             running: strict(running),
-            loading: strict(Table::of("redis", strict(redis::library(registry::FUNCTIONS)))),
+            loading: strict(Table::of("redis", strict(redis::library(register_function::FUNCTIONS)))),
             string_meta: Table::of("__index", string).frozen(),
         }
     }

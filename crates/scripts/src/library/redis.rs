@@ -6,11 +6,12 @@ use bytes::Bytes;
 use torc_redis::{Need as Needed, Reply};
 
 use crate::library::buffer::PIECE_BYTES;
-use crate::library::{Call, Functions, Results, none, one};
+use crate::library::{Functions, Results, none, one};
 use crate::limits::{ERROR_BYTES_MAX, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
-use crate::meter::{self, Held};
-use crate::table::Table;
-use crate::value::{Function, Value};
+use crate::metering::meter::{self, Held};
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::{Function, Value};
 use crate::vm::{Fault, Need, Result, Resume};
 use crate::{number, replies};
 

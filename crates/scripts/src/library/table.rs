@@ -1,10 +1,12 @@
 //! The library `table` (Lua 5.1 Reference Manual, section 5.5).
 
-use crate::library::{Buffer, Call, Functions, Results, none, one};
-use crate::meter::Held;
-use crate::syntax::Comparison;
-use crate::value::Value;
+use crate::library::buffer::Buffer;
+use crate::library::{Functions, Results, none, one};
+use crate::metering::meter::Held;
 use crate::vm::Result;
+use crate::vm::call::Call;
+use crate::vm::syntax_tree::Comparison;
+use crate::vm::value::Value;
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("concat", concat),

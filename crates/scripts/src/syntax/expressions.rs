@@ -2,9 +2,9 @@
 
 use crate::syntax::lexer::Token;
 use crate::syntax::parser::Parser;
-use crate::syntax::{Arithmetic, Comparison, Expression, Id};
-use crate::value::Value;
 use crate::vm::Result;
+use crate::vm::syntax_tree::{Arithmetic, Comparison, Expression, Id};
+use crate::vm::value::Value;
 
 const UNARY_PRIORITY: u8 = 7;
 

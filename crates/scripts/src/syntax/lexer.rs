@@ -1,9 +1,9 @@
 //! Cuts a script into tokens.
 
-use crate::meter;
+use crate::metering::meter;
 use crate::number;
-use crate::syntax::position;
-use crate::value::Text;
+use crate::vm::syntax_tree::position;
+use crate::vm::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
 const KEYWORDS: &[&str] = &[

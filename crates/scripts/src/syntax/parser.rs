@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use crate::limits::{LOCALS_MAX, SYNTAX_DEPTH_MAX, UPVALUES_MAX};
-use crate::meter::{self, Held};
+use crate::metering::meter::{self, Held};
 use crate::syntax::lexer::{END, Lexer, Token};
-use crate::syntax::{Body, Chunk, Expression, Id, Variable};
-use crate::value::Text;
+use crate::vm::syntax_tree::{Body, Chunk, Expression, Id, Variable};
+use crate::vm::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
 /// Reads a script. Errors call it `source`.

@@ -2,9 +2,9 @@
 
 use crate::syntax::lexer::END;
 use crate::syntax::parser::Parser;
-use crate::syntax::{Block, Expression, Id, Statement};
-use crate::value::Text;
 use crate::vm::Result;
+use crate::vm::syntax_tree::{Block, Expression, Id, Statement};
+use crate::vm::value::Text;
 
 impl Parser<'_> {
     pub(crate) fn block(&mut self) -> Result<Block> {

@@ -3,9 +3,9 @@
 use std::fmt::Display;
 use std::rc::Rc;
 
-use crate::syntax::{Chunk, Id, position};
-use crate::value::{Code, Text, Value};
 use crate::vm::Vm;
+use crate::vm::syntax_tree::{Chunk, Id, position};
+use crate::vm::value::{Code, Text, Value};
 
 pub(crate) type Result<T> = std::result::Result<T, Fault>;
 

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use crate::meter::Held;
-use crate::syntax::{Expression, Id, Variable};
-use crate::table::Table;
-use crate::value::{Code, Function, Upvalue, Value};
+use crate::metering::meter::Held;
 use crate::vm::execute::{Frame, Slot};
+use crate::vm::syntax_tree::{Expression, Id, Variable};
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Upvalue, Value};
 use crate::vm::{Result, first};
 
 impl Frame<'_> {

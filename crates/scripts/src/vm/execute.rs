@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use crate::meter::{self, Held};
-use crate::syntax::{Block, Chunk, Expression, Id, Statement, Variable};
-use crate::table::Table;
-use crate::value::{Code, Function, Upvalue, Value};
+use crate::metering::meter::{self, Held};
+use crate::vm::syntax_tree::{Block, Chunk, Expression, Id, Statement, Variable};
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Upvalue, Value};
 use crate::vm::{Result, Vm};
 
 /// A call of a Lua function.

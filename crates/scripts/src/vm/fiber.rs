@@ -10,7 +10,7 @@ use corosensei::{Coroutine, CoroutineResult};
 use torc_redis::Reply;
 
 use crate::limits::STACK_RESERVE_BYTES;
-use crate::value::Value;
+use crate::vm::value::Value;
 use crate::vm::{Context, Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.

@@ -3,11 +3,15 @@
 //! Two rules keep a script from stalling or crashing the node. Every loop that a script can make long calls `tick`.
 //! Every recursion that a script can make deep calls `descend`. They hold for the parser and the libraries too.
 
+pub(crate) mod call;
 mod errors;
 mod evaluate;
 mod execute;
 mod fiber;
 mod operators;
+pub(crate) mod syntax_tree;
+pub(crate) mod table;
+pub(crate) mod value;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -20,13 +24,14 @@ pub(crate) use fiber::{Fiber, Need, Resume};
 
 use torc_redis::Caller;
 
-use crate::heap::Suspects;
-use crate::library::{Call, Libraries, Registry};
+use crate::library::{Libraries, Registry};
 use crate::limits::{CALLS_MAX, SLICE_STEPS};
-use crate::meter::{self, Held};
-use crate::syntax::Id;
-use crate::table::Table;
-use crate::value::{Code, Function, Value};
+use crate::metering::heap::Suspects;
+use crate::metering::meter::{self, Held};
+use crate::vm::call::Call;
+use crate::vm::syntax_tree::Id;
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Value};
 use execute::{Flow, Frame};
 
 /// What the coroutines of one script share. No other script sees it.

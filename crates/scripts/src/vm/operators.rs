@@ -5,10 +5,10 @@
 use std::rc::Rc;
 
 use crate::limits::DELEGATIONS_MAX;
-use crate::meter;
-use crate::syntax::{Arithmetic, Comparison, Id};
-use crate::table::Table;
-use crate::value::Value;
+use crate::metering::meter;
+use crate::vm::syntax_tree::{Arithmetic, Comparison, Id};
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 use crate::vm::{Result, Vm};
 
 impl Arithmetic {

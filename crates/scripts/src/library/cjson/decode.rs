@@ -1,10 +1,12 @@
 //! `cjson.decode`.
 
+use crate::library::buffer::Buffer;
 use crate::library::cjson::Setting;
-use crate::library::{Buffer, Call, Results, one};
+use crate::library::{Results, one};
 use crate::number;
-use crate::table::Table;
-use crate::value::Value;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 use crate::vm::{Fault, Result};
 
 pub(crate) fn decode(call: &Call) -> Results {

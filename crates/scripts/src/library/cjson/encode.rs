@@ -1,12 +1,14 @@
 //! `cjson.encode`.
 
-use crate::library::buffer::PIECE_BYTES;
+use crate::library::buffer::{Buffer, PIECE_BYTES};
 use crate::library::cjson::Setting;
-use crate::library::{Buffer, Call, Results, one};
-use crate::table::Table;
-use crate::value::Value;
+use crate::library::{Results, one};
+use crate::metering::meter;
+use crate::number;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 use crate::vm::{Fault, Result};
-use crate::{meter, number};
 
 pub(crate) fn encode(call: &Call) -> Results {
     call.check(call.count() == 1, 1, "expected 1 argument")?;

@@ -5,10 +5,11 @@ mod encode;
 
 use std::rc::Rc;
 
-use crate::library::{Call, Functions, Results, bound_library, one};
-use crate::table::Table;
-use crate::value::Value;
+use crate::library::{Functions, Results, bound_library, one};
 use crate::vm::Result;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 
 const FUNCTIONS: Functions = &[
     ("encode", encode::encode),

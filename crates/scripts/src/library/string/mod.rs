@@ -1,8 +1,13 @@
 //! The library `string` (Lua 5.1 Reference Manual, section 5.4).
 
-use crate::library::buffer::PIECE_BYTES;
-use crate::library::{Buffer, Call, Functions, Results, format, one, search};
-use crate::meter;
+mod format;
+mod pattern;
+pub(super) mod search;
+
+use crate::library::buffer::{Buffer, PIECE_BYTES};
+use crate::library::{Functions, Results, one};
+use crate::metering::meter;
+use crate::vm::call::Call;
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("byte", codes),

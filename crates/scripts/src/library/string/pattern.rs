@@ -4,11 +4,13 @@
 
 use std::ops::Range;
 
-use crate::library::{Call, Results, one};
+use crate::library::{Results, one};
 use crate::limits::CAPTURES_MAX;
-use crate::value::Value;
+use crate::metering::meter;
+use crate::number;
 use crate::vm::Result;
-use crate::{meter, number};
+use crate::vm::call::Call;
+use crate::vm::value::Value;
 
 pub(crate) struct Matcher<'a> {
     call: &'a Call<'a>,

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use crate::library::buffer::PIECE_BYTES;
-use crate::library::pattern::Matcher;
+use crate::library::buffer::{Buffer, PIECE_BYTES};
 use crate::library::string::part;
-use crate::library::{Buffer, Call, Results, none, one};
-use crate::meter;
-use crate::table::Table;
-use crate::value::{Function, Value};
+use crate::library::string::pattern::Matcher;
+use crate::library::{Results, none, one};
+use crate::metering::meter;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::{Function, Value};
 use crate::vm::{Result, Vm, first};
 
 pub(crate) fn find(call: &Call) -> Results {

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::rc::Rc;
 
 use crate::limits::RESULTS_MAX;
-use crate::table::Table;
-use crate::value::{Text, Value};
+use crate::vm::table::Table;
+use crate::vm::value::{Text, Value};
 use crate::vm::{Fault, Result, Vm};
 
 pub(crate) struct Call<'a> {

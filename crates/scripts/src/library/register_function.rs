@@ -6,11 +6,12 @@ use bytes::Bytes;
 use torc_redis::interpreter::{Flags, Function, check_name};
 
 use crate::library::redis::refuse;
-use crate::library::{Call, Functions, Results, none};
-use crate::meter::Held;
-use crate::table::Table;
-use crate::value::{Text, Value};
+use crate::library::{Functions, Results, none};
+use crate::metering::meter::Held;
 use crate::vm::Result;
+use crate::vm::call::Call;
+use crate::vm::table::Table;
+use crate::vm::value::{Text, Value};
 
 pub(crate) const FUNCTIONS: Functions = &[("register_function", register)];
 

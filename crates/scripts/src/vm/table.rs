@@ -6,9 +6,9 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::heap::{self, Holder};
-use crate::meter::{self, Held};
-use crate::value::{Value, hash_of};
+use crate::metering::heap::{self, Holder};
+use crate::metering::meter::{self, Held};
+use crate::vm::value::{Value, hash_of};
 use crate::vm::{Result, Vm};
 
 /// Ends a chain.

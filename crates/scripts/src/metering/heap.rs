@@ -9,7 +9,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
 use crate::limits::SLICE_STEPS;
-use crate::meter;
+use crate::metering::meter;
 
 /// Each call of `next` drops one thing.
 pub(crate) type Garbage = Vec<Box<dyn Iterator<Item = ()>>>;

@@ -1,8 +1,10 @@
 //! `string.format`: the part of C's `printf` that Lua offers.
 
-use crate::library::{Buffer, Call, Results, one};
+use crate::library::buffer::Buffer;
+use crate::library::{Results, one};
 use crate::number;
 use crate::vm::Result;
+use crate::vm::call::Call;
 
 /// What stands behind a `%`.
 struct Directive<'a> {
