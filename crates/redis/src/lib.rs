@@ -5,8 +5,10 @@
 
 #![warn(unreachable_pub)]
 mod backup;
+mod blocking;
 mod collection;
 mod commands;
+mod dispatch;
 mod execution;
 pub mod interpreter;
 mod jobs;
@@ -16,19 +18,22 @@ mod memory;
 pub mod notifications;
 mod protocol;
 pub mod rdb;
+#[cfg(test)]
+mod tests;
 
 pub use backup::piece::Piece;
-pub use commands::keys::generic::type_name;
-pub use commands::streams::{pin_job, pinned};
+pub use commands::table::{commands, find, wait_of};
 pub use execution::flags;
 pub use execution::key_positions::{are_movable, key_places};
-pub use execution::spec::{Need, Spec, commands, find, wait_of};
+pub use execution::spec::{Need, Spec};
 pub use jobs::encoding::{JobBuilder, RedisJob};
 pub use jobs::language::Redis;
 pub use jobs::operations;
+pub use jobs::xread_pinning::{pin_job, pinned};
 pub use memory::Memory;
 pub use protocol::caller::Caller;
 pub use protocol::channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
 pub use protocol::reply::{RedisReplies, Reply};
+pub use protocol::type_name::type_name;
 pub use protocol::{glob, number, wire};
 pub use torc_txn::{Job, JobLimits, Replies};

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use torc_txn::{KeyChange, KeyEvent};
 
-use crate::backup::piece::UNFINISHED;
 use crate::execution::flags::READ;
 use crate::execution::spec::Spec;
 use crate::execution::tx::Tx;
+use crate::protocol::reserved_keys::UNFINISHED;
 use crate::protocol::word::Word;
 
 /// The letters of `notify-keyspace-events`, by their bits. The cluster stores those.

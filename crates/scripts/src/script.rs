@@ -10,11 +10,11 @@ use torc_redis::Reply;
 use torc_redis::interpreter::{End, Interpreter, Script, Stop, Task};
 
 use crate::cache::Cache;
-use crate::library::Libraries;
 use crate::limits::{MEMORY_BYTES_MAX, STACK_BYTES, STEPS_PER_US};
 use crate::metering::{heap, meter};
-use crate::task;
-use crate::vm::{Context, Fault, Fiber, Need, Resume};
+use crate::vm::context::{Context, Libraries};
+use crate::vm::{Fault, Fiber, Need, Resume};
+use crate::{library, task};
 
 thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
@@ -40,7 +40,7 @@ impl Default for Lua {
     fn default() -> Self {
         let mut last_id = 0;
         Self {
-            libraries: heap::numbering(&mut last_id, Rc::default),
+            libraries: heap::numbering(&mut last_id, || Rc::new(library::build())),
             last_id,
             cache: Rc::default(),
             spare_stack: Rc::default(),

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use torc_redis::interpreter::{End, Goal, Task};
 
 use crate::cache::Cache;
-use crate::library::{Registry, plain_text};
+use crate::library::plain_text;
 use crate::replies;
+use crate::vm::context::Registry;
 use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Value};
 use crate::vm::{Fault, Raised, Result, Vm};

@@ -2,6 +2,7 @@
 //!
 //! The commands that use it are in `commands/backup/` and `commands/keys/dumps.rs`.
 
+pub(crate) mod building;
 pub(crate) mod element;
 pub(crate) mod piece;
 pub(crate) mod reading;

@@ -12,7 +12,7 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 use twox_hash::XxHash3_64;
 
 use crate::backup::element::Element;
-use crate::commands::keys::generic::type_name;
+use crate::protocol::type_name::type_name;
 
 /// The versions: the words are [`Element`]s in their plain form, or in their extended one.
 const PLAIN: u8 = 1;
@@ -23,8 +23,6 @@ const IS_LAST: u8 = 1;
 const HAS_CHANGED: u8 = 2;
 /// More than an export puts into one piece.
 const WORDS_MAX: usize = 1 << 15;
-/// A key of several pieces is built under a name that begins so. Exports leave such keys out.
-pub(crate) const UNFINISHED: &[u8] = b"\xfftorc-import:";
 
 /// A key, a part of a large one, or a library of functions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,13 +14,13 @@ use torc_txn::codec::Reader;
 use torc_txn::names::{Name, TIMED_KEYS, end_of, lasting};
 use torc_txn::{Expiry, Kind, Range, TimeIndex};
 
-use crate::backup::piece::UNFINISHED;
 use crate::collection::Collection;
 use crate::collection::rows::packed;
 use crate::execution::tx::Tx;
 use crate::limits::EXPIRED_FIELDS_MAX;
 use crate::notifications::notify;
 use crate::protocol::error::{Error, Result};
+use crate::protocol::reserved_keys::UNFINISHED;
 
 const BY_FIELD: u64 = 0;
 /// Each may remove many fields, and clients wait meanwhile.

@@ -11,13 +11,11 @@ mod entry;
 pub(crate) mod field_expiry;
 pub(crate) mod groups;
 mod members;
-mod node;
+pub(crate) mod node;
 mod parts;
 mod rows;
 mod scores;
 pub(crate) mod stream_id;
-#[cfg(test)]
-mod tests;
 mod tree;
 pub(crate) mod trims;
 
@@ -29,6 +27,7 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};
 use torc_txn::{Head, Kind};
 
+use crate::blocking;
 pub(crate) use crate::collection::entry::{Entry, Text};
 pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
@@ -77,14 +76,14 @@ pub(crate) struct History {
 
 /// The body of a head: the last part, both halves of the serial, both roots, and perhaps a history.
 #[derive(Default)]
-struct Body {
+pub(crate) struct Body {
     last_part: u64,
     serial: u128,
-    sequence: Node,
-    members: Node,
+    pub sequence: Node,
+    pub members: Node,
     history: History,
     /// Only a body that lies apart has these.
-    chores: Node,
+    pub chores: Node,
     last_trim: u64,
 }
 
@@ -210,8 +209,8 @@ impl<'a> Collection<'a> {
             .get_or_insert_with(|| self.tx.new_head(self.kind, Bytes::new()));
         (head.id, head.body) = (self.parts.id.get(), body.into());
         self.tx.put_head(self.key, head).await?;
-        if self.sequence.len() > self.length_before && self.kind != Kind::Hash {
-            self.tx.signal(self.kind, self.key);
+        if self.sequence.len() > self.length_before {
+            blocking::wake(self.tx, self.kind, self.key);
         }
         Ok(length)
     }
@@ -384,7 +383,7 @@ impl History {
 }
 
 impl Body {
-    fn decode(reader: &mut Reader) -> Option<Body> {
+    pub(crate) fn decode(reader: &mut Reader) -> Option<Body> {
         let wide = |reader: &mut Reader| Some(u128::from(reader.number()?) << 64 | u128::from(reader.number()?));
         let (last_part, serial) = (reader.number()?, wide(reader)?);
         let (sequence, members) = (Node::decode(reader)?, Node::decode(reader)?);

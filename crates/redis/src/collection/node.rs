@@ -10,7 +10,6 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number, take_number};
 
 use crate::collection::entry::Entry;
-use crate::collection::tree::Subtree;
 use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
 
 /// No tree reaches this height or count. A record that claims more is damaged.
@@ -52,6 +51,13 @@ pub(crate) struct Child {
     pub count: u64,
     /// The node, if it is loaded.
     pub node: Option<Box<Node>>,
+}
+
+/// A stored node, and the number of elements in or below it.
+#[derive(Clone, Copy)]
+pub(super) struct Subtree {
+    pub part: u64,
+    pub count: u64,
 }
 
 impl Node {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use torc_txn::codec::Reader;
 
 use crate::collection::entry::{Entry, Text};
-use crate::collection::node::{Child, Node};
+use crate::collection::node::{Child, Node, Subtree};
 use crate::collection::parts::Parts;
 use crate::limits::LOADED_NODES_MAX;
 use crate::protocol::error::{Error, Result};
@@ -25,13 +25,6 @@ pub(crate) struct Tree<'a> {
     nodes: Nodes<'a>,
     /// Whether an entry was added, changed or removed.
     pub is_changed: bool,
-}
-
-/// A stored node, and the number of elements in or below it.
-#[derive(Clone, Copy)]
-pub(super) struct Subtree {
-    pub part: u64,
-    pub count: u64,
 }
 
 /// What a tree can be searched by.

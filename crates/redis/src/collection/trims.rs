@@ -13,16 +13,16 @@ use torc_txn::codec::{Reader, put_number};
 use torc_txn::mutants::{Mutant, active};
 use torc_txn::{Head, Kind, Trim};
 
-use crate::collection::node::Node;
+use crate::collection::node::{Node, Subtree};
 use crate::collection::rows::packed;
-use crate::collection::tree::{NODE_WORK, Subtree};
+use crate::collection::tree::NODE_WORK;
 use crate::collection::{Body, Collection, Entry, Side, Text, hash_of};
 use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
 use crate::protocol::error::{Error, Result};
 
 /// No node or text has this number. Its record is `kind | number of the last trim | root of the chores | body`.
-pub(super) const BODY_PART: u64 = 0;
+pub(crate) const BODY_PART: u64 = 0;
 
 /// What a trim cuts off is mostly old, and read from the disk while clients wait. So a piece takes fewer such nodes.
 const TRIMMED_NODE_WORK: usize = 5 * NODE_WORK;
@@ -81,7 +81,7 @@ impl Body {
         tx.get(&tx.name(id, &[&BODY_PART.to_be_bytes()])).await
     }
 
-    pub(super) fn decode_apart(record: &Bytes) -> Option<(Kind, Self)> {
+    pub(crate) fn decode_apart(record: &Bytes) -> Option<(Kind, Self)> {
         let mut reader = Reader::new(record);
         let kind = *Kind::ALL.get(usize::from(reader.byte()?))?;
         let (last_trim, chores) = (reader.number()?, Node::decode(&mut reader)?);

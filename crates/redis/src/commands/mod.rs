@@ -12,38 +12,4 @@ pub(crate) mod server;
 pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod subcommands;
-
-use crate::execution::spec::Spec;
-
-pub(crate) static FILES: &[&[Spec]] = &[
-    collections::set_algebra::SPECS,
-    collections::field_expiry::SPECS,
-    geo::SPECS,
-    collections::hashes::SPECS,
-    collections::listings::SPECS,
-    collections::lists::SPECS,
-    collections::pops::SPECS,
-    collections::sorted_ranges::SPECS,
-    collections::sets::SPECS,
-    collections::sort::SPECS,
-    collections::sorted_sets::SPECS,
-    streams::SPECS,
-    backup::SPECS,
-    crate::memcached::SPECS,
-    strings::bitfields::SPECS,
-    strings::bits::SPECS,
-    strings::conditions::SPECS,
-    keys::dumps::SPECS,
-    keys::expiry::SPECS,
-    strings::hyperloglog::SPECS,
-    keys::generic::SPECS,
-    keys::keyspace::SPECS,
-    strings::lcs::SPECS,
-    kv::locks::SPECS,
-    keys::memory_usage::SPECS,
-    keys::scans::SPECS,
-    scripts::SPECS,
-    server::SPECS,
-    strings::values::SPECS,
-    kv::values::SPECS,
-];
+pub(crate) mod table;

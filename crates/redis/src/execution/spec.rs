@@ -1,11 +1,9 @@
-//! The table of commands. Each file in `commands` brings its own rows.
+//! The description of one command: its arity, flags, key positions, required grant and handler.
 
 use std::pin::Pin;
-use std::sync::LazyLock;
 
 use bytes::Bytes;
 
-use crate::commands::FILES;
 use crate::execution::flags::{MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
@@ -17,10 +15,6 @@ pub(crate) const SECOND: (i8, i8, i8) = (2, 2, 1);
 pub(crate) const TWO: (i8, i8, i8) = (1, 2, 1);
 pub(crate) const ALL: (i8, i8, i8) = (1, -1, 1);
 pub(crate) const PAIRS: (i8, i8, i8) = (1, -1, 2);
-
-/// Several times as many as there are commands, so that few names collide.
-const SLOTS: usize = 1024;
-const NAME_BYTES_MAX: usize = 32;
 
 type Handler = for<'a> fn(&'a Tx, &'a [Bytes]) -> Pin<Box<dyn Future<Output = Result<Reply>> + 'a>>;
 type Wait = fn(&[Bytes]) -> Option<u64>;
@@ -62,7 +56,7 @@ pub struct Spec {
     pub name: &'static str,
     /// Words with the name; negative: at least as many.
     pub arity: i8,
-    /// See [`crate::execution::flags`].
+    /// See [`crate::flags`].
     pub flags: u8,
     pub need: Need,
     /// First key, last key (negative: from the end), step. Zeros if no key has a fixed place.
@@ -128,36 +122,4 @@ impl Spec {
             ..self
         }
     }
-}
-
-/// All commands.
-pub fn commands() -> impl Iterator<Item = &'static Spec> {
-    FILES.iter().copied().flatten()
-}
-
-/// The command of this name, in any case.
-pub fn find(name: &[u8]) -> Option<&'static Spec> {
-    static TABLE: LazyLock<[Option<&Spec>; SLOTS]> = LazyLock::new(|| {
-        let mut table = [None; SLOTS];
-        for spec in commands() {
-            table[slot(&table, spec.name.as_bytes())] = Some(spec);
-        }
-        table
-    });
-    TABLE[slot(&TABLE, name)]
-}
-
-/// The milliseconds that a well-formed blocking command may wait; `u64::MAX` is for ever.
-pub fn wait_of(words: &[Bytes]) -> Option<u64> {
-    find(words.first()?).filter(|spec| spec.takes(words.len()))?.wait?(words)
-}
-
-/// The slot that holds the name, or the free one where it belongs.
-fn slot(table: &[Option<&Spec>; SLOTS], name: &[u8]) -> usize {
-    let letters = name.iter().take(NAME_BYTES_MAX);
-    let mut slot = letters.fold(0, |hash, &byte| (hash * 31 + usize::from(byte | 0x20)) % SLOTS);
-    while table[slot].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
-        slot = (slot + 1) % SLOTS;
-    }
-    slot
 }

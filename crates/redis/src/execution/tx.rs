@@ -6,21 +6,19 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::limits::PAUSE_WORK;
+use torc_txn::{Head, Kind};
 
-use crate::execution::flags::GROWS;
-use crate::execution::spec::{Spec, find};
+use crate::execution::command_index::CommandIndex;
 use crate::interpreter::Interpreter;
-use crate::jobs::language::Redis;
-use crate::notifications;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::glob::Matching;
-use crate::protocol::reply::Reply;
-use crate::protocol::word::Word;
 
 pub(crate) struct Tx {
     records: Rc<torc_txn::Tx>,
-    redis: Rc<Redis>,
+    /// All commands, since a job or a script calls them by name.
+    pub commands: &'static CommandIndex,
+    interpreter: Option<Rc<dyn Interpreter>>,
     /// The job is a pipeline of one command.
     pub is_single: Cell<bool>,
     caller: RefCell<Option<Caller>>,
@@ -35,17 +33,22 @@ impl Deref for Tx {
 }
 
 impl Tx {
-    pub(crate) fn new(records: Rc<torc_txn::Tx>, redis: Rc<Redis>) -> Self {
+    pub(crate) fn new(
+        records: Rc<torc_txn::Tx>,
+        commands: &'static CommandIndex,
+        interpreter: Option<Rc<dyn Interpreter>>,
+    ) -> Self {
         Self {
             records,
-            redis,
+            commands,
+            interpreter,
             is_single: Cell::new(false),
             caller: RefCell::new(None),
         }
     }
 
     pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
-        self.redis.interpreter.as_deref()
+        self.interpreter.as_deref()
     }
 
     /// Who has sent the job's current command, if the job says so. Otherwise its node has checked all there is.
@@ -58,39 +61,10 @@ impl Tx {
         self.caller.replace(Caller::take_from(words));
     }
 
-    /// Runs a command, also from within another one. If the command fails, it has written nothing.
-    pub(crate) async fn call(&self, words: &[Bytes]) -> Reply {
-        self.work(1 + words.len() / 16).await;
-        let spec = match self.admit(words) {
-            Ok(spec) => spec,
-            Err(error) => return error.into(),
-        };
-        let notifies = self.has_events();
-        if notifies {
-            Box::pin(notifications::on_read(self, spec, words)).await;
-        }
-        let reply = self.operation((spec.handler)(self, words)).await;
-        if notifies {
-            notifications::notify(self, spec.name, words);
-        }
-        reply.unwrap_or_else(Reply::from)
-    }
-
-    /// The command, if it may run.
-    pub(crate) fn admit(&self, words: &[Bytes]) -> Result<&'static Spec> {
-        let name = words.first().map_or(&[][..], |name| name);
-        let spec = find(name).ok_or_else(|| Error::new(format!("ERR unknown command '{}'", name.shown())))?;
-        if !spec.takes(words.len()) {
-            Err(Error::arity(spec.name))
-        } else if spec.may_write() && !self.may_write() {
-            Err(Error::fixed(
-                "ERR Write commands are not allowed from read-only scripts.",
-            ))
-        } else if spec.has(GROWS) {
-            self.check_room().map(|()| spec)
-        } else {
-            Ok(spec)
-        }
+    /// The head for a string that replaces whatever a key holds. Fails if the value is too long for the bucket.
+    pub(crate) fn new_string(&self, value: Bytes) -> Result<Head> {
+        self.check_value(value.len())?;
+        Ok(self.new_head(Kind::String, value))
     }
 
     /// Refuses to add data to a full disk or a full bucket.

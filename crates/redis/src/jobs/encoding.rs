@@ -9,9 +9,10 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Job, JobWriter, Language};
 
+use crate::commands::table::find;
 use crate::execution::flags::SCRIPT;
-use crate::execution::key_positions::key_places;
-use crate::execution::spec::{NONE, ONE, Spec, find};
+use crate::execution::key_positions::{are_movable, key_places};
+use crate::execution::spec::{NONE, ONE, Spec};
 use crate::jobs::language::Redis;
 use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
 use crate::memcached;
@@ -240,7 +241,7 @@ impl<'a> Commands<'a> {
         let Some(spec) = last.spec.filter(|spec| spec.takes(words.len())) else {
             return;
         };
-        if spec.keys == ONE && !crate::are_movable(spec.name) {
+        if spec.keys == ONE && !are_movable(spec.name) {
             keys.extend(words.get(1));
         } else if spec.name.starts_with("torc.mc") {
             keys.extend(memcached::keys_in(words[1]));

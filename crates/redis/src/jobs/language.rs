@@ -8,16 +8,26 @@ use torc_txn::{Job, Language, LanguageId, Languages, Trim};
 use crate::collection::{field_expiry, trims};
 use crate::commands::collections::additions::Additions;
 use crate::commands::keys::scans;
+use crate::commands::table;
+use crate::dispatch;
 use crate::execution::tx::Tx;
 use crate::interpreter::Interpreter;
 use crate::jobs::encoding::{self, RedisJob};
 use crate::notifications::notify;
+use crate::protocol::caller::Caller;
 use crate::protocol::reply::{Encoder, Reply};
+use crate::protocol::word::Word;
 
 #[derive(Default)]
 pub struct Redis {
     /// Without one, scripts are refused.
     pub interpreter: Option<Rc<dyn Interpreter>>,
+}
+
+impl Redis {
+    fn tx(&self, records: Rc<torc_txn::Tx>) -> Tx {
+        Tx::new(records, &table::INDEX, self.interpreter.clone())
+    }
 }
 
 impl From<Redis> for Languages {
@@ -50,7 +60,7 @@ impl Language for Redis {
         if job.may_write() || !job.watched().is_empty() {
             return None;
         } else if !job.is_transaction() {
-            return scans::page_of_pipeline(job);
+            return page_of_pipeline(job);
         }
         let mut commands = job.commands();
         let is_named = |words: &[bytes::Bytes], name: &str| words.first().is_some_and(|first| first == name);
@@ -64,7 +74,7 @@ impl Language for Redis {
     }
 
     async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
-        let tx = Tx::new(tx, self);
+        let tx = self.tx(tx);
         notify_of_deletions(&tx);
         if job.is_transaction() {
             transaction(&tx, job).await
@@ -74,7 +84,7 @@ impl Language for Redis {
     }
 
     async fn sweep(self: Rc<Self>, tx: Rc<torc_txn::Tx>) -> bool {
-        let tx = Tx::new(tx, self);
+        let tx = self.tx(tx);
         notify_of_deletions(&tx);
         let is_more = field_expiry::sweep(&tx).await;
         notify_of_deletions(&tx);
@@ -82,7 +92,7 @@ impl Language for Redis {
     }
 
     async fn sweep_trim(self: Rc<Self>, tx: Rc<torc_txn::Tx>, trim: Trim, work_max: usize) -> bool {
-        trims::sweep(&Tx::new(tx, self), trim, work_max).await
+        trims::sweep(&self.tx(tx), trim, work_max).await
     }
 
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
@@ -110,7 +120,7 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         };
         if may_gather
             && !tx.has_events()
-            && let Some(additions) = Additions::gather(&mut words, &mut commands)
+            && let Some(additions) = Additions::gather(tx, &mut words, &mut commands)
         {
             let Some(replies) = additions.run(tx).await else {
                 singles = additions.commands.into_iter();
@@ -120,7 +130,7 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         } else {
             tx.is_single.set(is_first && may_gather && commands.peek().is_none());
             tx.begin(&mut words);
-            answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
+            answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 0)?;
         }
         if (singles.len() == 0 && commands.peek().is_none()) || tx.should_yield() {
             return Ok(());
@@ -142,7 +152,7 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     if let Err(full) = tx.check_room() {
         for words in job.commands() {
             tx.work(1 + words.len() / 16).await;
-            if tx.admit(&words).is_err_and(|error| error == full) {
+            if dispatch::admit(tx, &words).is_err_and(|error| error == full) {
                 return answer(tx, &mut encoder, &full.into(), 0);
             }
         }
@@ -153,11 +163,23 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     })?;
     for mut words in job.commands() {
         tx.begin(&mut words);
-        answer(tx, &mut encoder, &tx.call(&words).await, 1)?;
+        answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 1)?;
     }
     Ok(())
 }
 
 fn answer(tx: &Tx, encoder: &mut Encoder, reply: &Reply, depth: usize) -> torc_txn::Result<()> {
     tx.reply(|out, bytes_max| encoder.push(out, reply, depth, bytes_max).is_ok())
+}
+
+/// See [`Language::listed_page`](torc_txn::Language::listed_page).
+fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
+    let mut commands = job.commands();
+    let words = commands.next().filter(|_| commands.next().is_none())?;
+    let (name, arguments) = words.split_first()?;
+    match (Caller::name_in(name), arguments) {
+        (name, [cursor, ..]) if name.is("scan") => scans::slot_of_cursor(cursor).map(ListedPage::Scan),
+        (name, []) if name.is("torc.keyspace") => Some(ListedPage::Statistics),
+        _ => None,
+    }
 }

@@ -3,3 +3,4 @@
 pub(crate) mod encoding;
 pub(crate) mod language;
 pub mod operations;
+pub(crate) mod xread_pinning;

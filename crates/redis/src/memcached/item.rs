@@ -7,7 +7,6 @@
 use bytes::Bytes;
 use torc_txn::{Expiry, Head, Kind};
 
-use crate::commands::strings::values::fresh;
 use crate::execution::tx::Tx;
 use crate::memcached::number;
 use crate::protocol::error::{Error, Result};
@@ -67,7 +66,7 @@ pub(super) enum Unmet {
 impl Item {
     pub(super) fn new(tx: &Tx, data: Bytes, time: i64) -> Result<Self> {
         tx.check_room()?;
-        let mut item = Self::of(fresh(tx, data)?);
+        let mut item = Self::of(tx.new_string(data)?);
         item.set_time(tx, time);
         Ok(item)
     }

@@ -8,5 +8,7 @@ pub(crate) mod error;
 pub mod glob;
 pub mod number;
 pub(crate) mod reply;
+pub(crate) mod reserved_keys;
+pub(crate) mod type_name;
 pub mod wire;
 pub(crate) mod word;

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use crate::library::buffer::Buffer;
-use crate::library::{Functions, Results, none, one};
+use crate::library::native::{self, Functions, none, one};
 use crate::limits::MEMORY_BYTES_MAX;
 use crate::metering::meter;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Text, Value};
 use crate::{number, syntax};
@@ -39,7 +39,7 @@ const FUNCTIONS: Functions = &[
 ];
 
 pub(crate) fn library() -> Rc<Table> {
-    let table = super::library(FUNCTIONS);
+    let table = native::library(FUNCTIONS);
     table.set("_VERSION", "Lua 5.1");
     table.set(
         "pairs",

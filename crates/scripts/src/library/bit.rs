@@ -1,8 +1,8 @@
 //! The library `bit` (LuaBitOp): operations on signed numbers of 32 bits.
 
-use crate::library::{Functions, Results, one};
+use crate::library::native::{Functions, one};
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("tobit", |call| one(bits(call, 1)?)),

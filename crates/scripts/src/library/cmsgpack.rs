@@ -1,9 +1,9 @@
 //! The library `cmsgpack`: MessagePack without its binary and extension types.
 
 use crate::library::buffer::Buffer;
-use crate::library::{Functions, Results, one};
+use crate::library::native::{Functions, one};
 use crate::number;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::Value;
 use crate::vm::{Result, Vm};

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::library::{Functions, Results, none, one};
-use crate::vm::call::Call;
+use crate::library::native::{self, Functions, none, one};
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 
 const FUNCTIONS: Functions = &[
@@ -39,7 +39,7 @@ const FUNCTIONS: Functions = &[
 ];
 
 pub(crate) fn library() -> Rc<Table> {
-    let table = super::library(FUNCTIONS);
+    let table = native::library(FUNCTIONS);
     table.set("pi", std::f64::consts::PI);
     table.set("huge", f64::INFINITY);
     table

@@ -7,6 +7,7 @@ mod cjson;
 mod cmsgpack;
 mod coroutine;
 mod math;
+mod native;
 mod redis;
 mod register_function;
 mod string;
@@ -16,67 +17,40 @@ mod table;
 use std::rc::Rc;
 
 pub(crate) use base::plain_text;
-pub(crate) use coroutine::Thread;
-pub(crate) use register_function::Registry;
 
-use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::library::native::{Functions, library};
+use crate::vm::context::Libraries;
 use crate::vm::table::Table;
-use crate::vm::value::{Function, Value};
+use crate::vm::value::Value;
 
-type Results = Result<Vec<Value>>;
-pub(crate) type Native = fn(&Call) -> Results;
-type Functions = &'static [(&'static str, Native)];
-
-pub(crate) struct Libraries {
-    /// The globals of a script or function.
-    pub running: Rc<Table>,
-    /// The globals of a library while it registers its functions.
-    pub loading: Rc<Table>,
-    pub string_meta: Rc<Table>,
-}
-
-impl Default for Libraries {
-    fn default() -> Libraries {
-        let (running, string) = (base::library(), library(string::FUNCTIONS));
-        for (name, library) in [
-            ("string", string.clone()),
-            ("table", library(table::FUNCTIONS)),
-            ("coroutine", library(coroutine::FUNCTIONS)),
-            ("math", math::library()),
-            ("bit", library(bit::FUNCTIONS)),
-            ("struct", library(structs::FUNCTIONS)),
-            ("cmsgpack", library(cmsgpack::FUNCTIONS)),
-            ("cjson", cjson::library(&Value::Nil)),
-            ("redis", redis::library(redis::FUNCTIONS)),
-        ] {
-            running.set(name, library.frozen());
-        }
-        // A removed key keeps its entry, so the copy that a script gets has room for these.
-        for name in ["_G", "KEYS", "ARGV"] {
-            running.set(name, true);
-        }
-        for name in ["_G", "KEYS", "ARGV"] {
-            running.set(name, Value::Nil);
-        }
-        Libraries {
-            running: strict(running),
-            loading: strict(Table::of("redis", strict(redis::library(register_function::FUNCTIONS)))),
-            string_meta: Table::of("__index", string).frozen(),
-        }
+/// Builds the libraries, once for all scripts of a node.
+pub(crate) fn build() -> Libraries {
+    let (running, string) = (base::library(), library(string::FUNCTIONS));
+    for (name, library) in [
+        ("string", string.clone()),
+        ("table", library(table::FUNCTIONS)),
+        ("coroutine", library(coroutine::FUNCTIONS)),
+        ("math", math::library()),
+        ("bit", library(bit::FUNCTIONS)),
+        ("struct", library(structs::FUNCTIONS)),
+        ("cmsgpack", library(cmsgpack::FUNCTIONS)),
+        ("cjson", cjson::library(&Value::Nil)),
+        ("redis", redis::library(redis::FUNCTIONS)),
+    ] {
+        running.set(name, library.frozen());
     }
-}
-
-fn library(functions: Functions) -> Rc<Table> {
-    bound_library(functions, &Value::Nil)
-}
-
-fn bound_library(functions: Functions, bound: &Value) -> Rc<Table> {
-    let table = Table::new();
-    for &(name, native) in functions {
-        table.set(name, Function::native(native, bound.clone()));
+    // A removed key keeps its entry, so the copy that a script gets has room for these.
+    for name in ["_G", "KEYS", "ARGV"] {
+        running.set(name, true);
     }
-    table
+    for name in ["_G", "KEYS", "ARGV"] {
+        running.set(name, Value::Nil);
+    }
+    Libraries {
+        running: strict(running),
+        loading: strict(Table::of("redis", strict(redis::library(register_function::FUNCTIONS)))),
+        string_meta: Table::of("__index", string).frozen(),
+    }
 }
 
 /// Freezes a table, and makes it an error to read a name that it lacks.
@@ -89,12 +63,4 @@ fn strict(table: Rc<Table>) -> Rc<Table> {
     })];
     table.set_meta(Some(library(META).frozen()));
     table.frozen()
-}
-
-fn one(value: impl Into<Value>) -> Results {
-    Ok(vec![value.into()])
-}
-
-fn none() -> Results {
-    Ok(Vec::new())
 }

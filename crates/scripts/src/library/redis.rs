@@ -6,10 +6,10 @@ use bytes::Bytes;
 use torc_redis::{Need as Needed, Reply};
 
 use crate::library::buffer::PIECE_BYTES;
-use crate::library::{Functions, Results, none, one};
+use crate::library::native::{self, Functions, none, one};
 use crate::limits::{ERROR_BYTES_MAX, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
 use crate::metering::meter::{self, Held};
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::{Function, Value};
 use crate::vm::{Fault, Need, Result, Resume};
@@ -48,7 +48,7 @@ const CONSTANTS: &[(&str, i32)] = &[
 
 /// These functions, and what both scripts and loading libraries have.
 pub(crate) fn library(functions: Functions) -> Rc<Table> {
-    let table = super::library(functions);
+    let table = native::library(functions);
     table.set("log", Function::native(log, Value::Nil));
     table.set("REDIS_VERSION", "7.0.15");
     CONSTANTS.iter().for_each(|&(name, number)| table.set(name, number));

@@ -1,37 +1,16 @@
 //! `redis.register_function`.
 
-use std::rc::Rc;
-
 use bytes::Bytes;
 use torc_redis::interpreter::{Flags, Function, check_name};
 
+use crate::library::native::{Functions, none};
 use crate::library::redis::refuse;
-use crate::library::{Functions, Results, none};
-use crate::metering::meter::Held;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::{Text, Value};
 
 pub(crate) const FUNCTIONS: Functions = &[("register_function", register)];
-
-/// The functions that a library has registered.
-pub(crate) struct Registry {
-    pub functions: Vec<Function>,
-    /// By their names in lower case.
-    pub callbacks: Rc<Table>,
-    held: Held,
-}
-
-impl Default for Registry {
-    fn default() -> Registry {
-        Registry {
-            functions: Vec::new(),
-            callbacks: Table::new(),
-            held: Held::default(),
-        }
-    }
-}
 
 #[derive(Default)]
 struct Arguments {

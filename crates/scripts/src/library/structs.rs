@@ -1,11 +1,11 @@
 //! The library `struct`: numbers and strings in the layouts of a little-endian machine of 64 bits, or as a format says.
 
 use crate::library::buffer::Buffer;
+use crate::library::native::{Functions, one};
 use crate::library::string::search::locate;
-use crate::library::{Functions, Results, one};
 use crate::number;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::value::{Text, Value};
 
 pub(crate) const FUNCTIONS: Functions = &[("pack", pack), ("unpack", unpack), ("size", size)];

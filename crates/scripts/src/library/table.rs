@@ -1,10 +1,10 @@
 //! The library `table` (Lua 5.1 Reference Manual, section 5.5).
 
 use crate::library::buffer::Buffer;
-use crate::library::{Functions, Results, none, one};
+use crate::library::native::{Functions, none, one};
 use crate::metering::meter::Held;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::syntax_tree::Comparison;
 use crate::vm::value::Value;
 

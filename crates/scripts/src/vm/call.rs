@@ -8,6 +8,10 @@ use crate::vm::table::Table;
 use crate::vm::value::{Text, Value};
 use crate::vm::{Fault, Result, Vm};
 
+pub(crate) type Results = Result<Vec<Value>>;
+/// A library function written in Rust.
+pub(crate) type Native = fn(&Call) -> Results;
+
 pub(crate) struct Call<'a> {
     pub vm: &'a Vm<'a>,
     pub arguments: &'a [Value],

@@ -10,8 +10,9 @@ use corosensei::{Coroutine, CoroutineResult};
 use torc_redis::Reply;
 
 use crate::limits::STACK_RESERVE_BYTES;
+use crate::vm::context::Context;
 use crate::vm::value::Value;
-use crate::vm::{Context, Fault, Result, Vm};
+use crate::vm::{Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
 pub(crate) enum Need {
@@ -27,6 +28,17 @@ pub(crate) enum Resume {
     Values(Vec<Value>),
     /// It returns from all its calls, and runs no more Lua.
     Stop,
+}
+
+impl Resume {
+    /// The arguments of `coroutine.resume`, or none.
+    pub(crate) fn into_values(self) -> Vec<Value> {
+        if let Resume::Values(values) = self {
+            values
+        } else {
+            Vec::new()
+        }
+    }
 }
 
 pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);

@@ -4,6 +4,7 @@
 //! Every recursion that a script can make deep calls `descend`. They hold for the parser and the libraries too.
 
 pub(crate) mod call;
+pub(crate) mod context;
 mod errors;
 mod evaluate;
 mod execute;
@@ -11,9 +12,10 @@ mod fiber;
 mod operators;
 pub(crate) mod syntax_tree;
 pub(crate) mod table;
+pub(crate) mod thread;
 pub(crate) mod value;
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use corosensei::Yielder;
@@ -22,53 +24,13 @@ pub(crate) use errors::Result;
 pub(crate) use errors::{Fault, Raised};
 pub(crate) use fiber::{Fiber, Need, Resume};
 
-use torc_redis::Caller;
-
-use crate::library::{Libraries, Registry};
 use crate::limits::{CALLS_MAX, SLICE_STEPS};
-use crate::metering::heap::Suspects;
 use crate::metering::meter::{self, Held};
 use crate::vm::call::Call;
+use crate::vm::context::Context;
 use crate::vm::syntax_tree::Id;
-use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Value};
 use execute::{Flow, Frame};
-
-/// What the coroutines of one script share. No other script sees it.
-pub(crate) struct Context {
-    pub libraries: Rc<Libraries>,
-    pub globals: Rc<Table>,
-    pub suspects: Suspects,
-    /// The state of `math.random`.
-    pub chance: Cell<u64>,
-    pub caller: Option<Caller>,
-    pub is_resp3: Cell<bool>,
-    pub log_lines: Cell<usize>,
-    pub json_settings: OnceCell<Rc<Table>>,
-    /// Present while a library registers its functions.
-    pub registry: RefCell<Option<Registry>>,
-    /// The coroutine that runs, or nil.
-    pub thread: RefCell<Value>,
-}
-
-impl Context {
-    pub(crate) fn new(libraries: Rc<Libraries>, seed: u64, caller: Option<Caller>) -> Context {
-        let (globals, suspects) = (Table::new().frozen(), Suspects::default());
-        suspects.add(&globals);
-        Context {
-            libraries,
-            caller,
-            globals,
-            suspects,
-            chance: Cell::new(seed),
-            is_resp3: Cell::new(false),
-            log_lines: Cell::new(0),
-            json_settings: OnceCell::new(),
-            registry: RefCell::default(),
-            thread: RefCell::default(),
-        }
-    }
-}
 
 /// The main line of a script, or one of its coroutines.
 pub(crate) struct Vm<'a> {

@@ -5,13 +5,14 @@ use std::fmt;
 use std::ops::Deref;
 use std::rc::Rc;
 
-use crate::library::{Native, Thread};
 use crate::limits::ERROR_BYTES_MAX;
 use crate::metering::heap::{self, Holder};
 use crate::metering::meter::{self, Held};
 use crate::number;
+use crate::vm::call::Native;
 use crate::vm::syntax_tree::Chunk;
 use crate::vm::table::Table;
+use crate::vm::thread::Thread;
 
 #[derive(Clone, Default)]
 #[repr(u64)] // Values then move as two whole words.

@@ -5,7 +5,7 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::limits::{ITEM_BYTES, KEY_BYTES_MAX};
 use torc_txn::{Head, Heads};
 
-use crate::backup::piece::{LIBRARY, Piece, UNFINISHED};
+use crate::backup::piece::{LIBRARY, Piece};
 use crate::backup::reading::{Place, date_of, elements};
 use crate::collection::groups::List;
 use crate::collection::stream_id::Id;
@@ -14,6 +14,7 @@ use crate::commands::scripts::libraries::Library;
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
+use crate::protocol::reserved_keys::UNFINISHED;
 
 /// Added to the kind in a cursor whose place is a row.
 const AT_ROW: u64 = 0x100;

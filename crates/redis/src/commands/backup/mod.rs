@@ -1,9 +1,7 @@
 //! The commands behind exports and imports. They exchange keys as [pieces](crate::backup::piece).
 
 mod export;
-pub(crate) mod import;
-#[cfg(test)]
-mod tests;
+mod import;
 
 use crate::execution::flags::{GROWS, NO_SCRIPT, READ, WRITE};
 use crate::execution::spec::{NONE, Need, ONE, Spec, spec};

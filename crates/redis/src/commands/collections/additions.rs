@@ -9,7 +9,7 @@ use torc_txn::Kind;
 use crate::collection::Collection;
 use crate::commands::arguments::End;
 use crate::commands::collections::{hashes, lists, sets, sorted_sets};
-use crate::execution::spec::find;
+use crate::dispatch;
 use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
@@ -36,12 +36,13 @@ pub(crate) struct Additions {
 impl Additions {
     /// Takes `first` and the commands that go with it, if any do.
     pub(crate) fn gather(
+        tx: &Tx,
         first: &mut Vec<Bytes>,
         rest: &mut Peekable<impl Iterator<Item = Vec<Bytes>>>,
     ) -> Option<Self> {
         let front = first.get(..2)?;
         rest.peek().filter(|next| next.get(1) == Some(&front[1]))?;
-        let (verb, kind) = match find(&front[0])?.name {
+        let (verb, kind) = match tx.commands.find(&front[0])?.name {
             "lpush" => (Verb::Push(End::Low), Kind::List),
             "rpush" => (Verb::Push(End::High), Kind::List),
             "sadd" => (Verb::Sadd, Kind::Set),
@@ -71,7 +72,7 @@ impl Additions {
         let mut collection = Collection::open(tx, &self.commands[0][1], self.kind).await?;
         let mut replies = Vec::with_capacity(self.commands.len());
         for words in &self.commands {
-            tx.admit(words)?;
+            dispatch::admit(tx, words)?;
             replies.push(match self.verb {
                 Verb::Push(end) => lists::push_to(&mut collection, words, end).await?,
                 Verb::Sadd => sets::sadd_to(&mut collection, words).await?,

@@ -4,8 +4,7 @@ use bytes::Bytes;
 use torc_txn::Kind::Hash;
 
 use crate::collection::Collection;
-use crate::commands::collections::counted;
-use crate::commands::collections::sets::{contains, length, remove};
+use crate::commands::collections::generic::{contains, length, remove};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -48,7 +47,7 @@ pub(super) async fn hset_to(hash: &mut Collection<'_>, pairs: &[[Bytes; 2]]) -> 
     for [field, value] in pairs {
         hash.put(field, value).await?;
     }
-    Ok(counted(hash.len() - before))
+    Ok(Reply::unsigned(hash.len() - before))
 }
 
 async fn hmset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

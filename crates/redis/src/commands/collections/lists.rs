@@ -6,8 +6,7 @@ use torc_txn::Kind::List;
 use crate::collection::{Collection, Entry};
 use crate::commands::arguments::End::{self, High, Low};
 use crate::commands::arguments::{at_least, ranks_of, signed, unless_zero};
-use crate::commands::collections::counted;
-use crate::commands::collections::sets::length;
+use crate::commands::collections::generic::length;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -46,13 +45,13 @@ pub(super) async fn push_to(list: &mut Collection<'_>, words: &[Bytes], end: End
     for value in &words[2..] {
         list.insert_at(end.of(list.len()), value).await?;
     }
-    Ok(counted(list.len()))
+    Ok(Reply::unsigned(list.len()))
 }
 
 async fn pushx(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     match tx.head(&words[1]).await? {
         Some(_) => push(tx, words, end).await,
-        None => Ok(counted(0)),
+        None => Ok(Reply::unsigned(0)),
     }
 }
 
@@ -63,7 +62,7 @@ async fn linsert(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     for rank in 0..list.len() {
         if has_at(&mut list, rank, &words[3]).await? {
             list.insert_at(rank + offset, &words[4]).await?;
-            return list.save().await.map(counted);
+            return list.save().await.map(Reply::unsigned);
         }
     }
     Ok(Reply::Integer(if list.exists() { -1 } else { 0 }))
@@ -105,7 +104,7 @@ async fn lrem(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         }
     }
     list.save().await?;
-    Ok(counted(removed))
+    Ok(Reply::unsigned(removed))
 }
 
 async fn ltrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -156,7 +155,7 @@ async fn lpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         matches += 1;
         if matches >= first_match.abs() {
             tx.hold(0)?;
-            found.push(counted(rank));
+            found.push(Reply::unsigned(rank));
         }
         if found.len() as u64 == count.unwrap_or(1) {
             break;

@@ -4,6 +4,7 @@
 
 pub(crate) mod additions;
 pub(crate) mod field_expiry;
+pub(crate) mod generic;
 pub(crate) mod hashes;
 pub(crate) mod listings;
 pub(crate) mod lists;
@@ -13,10 +14,3 @@ pub(crate) mod sets;
 pub(crate) mod sort;
 pub(crate) mod sorted_ranges;
 pub(crate) mod sorted_sets;
-
-use crate::protocol::reply::Reply;
-
-/// A length, rank or count.
-pub(super) fn counted(count: u64) -> Reply {
-    Reply::Integer(count as i64)
-}

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use torc_txn::Kind::{self, List, SortedSet};
 
+use crate::blocking;
 use crate::collection::Collection;
 use crate::commands::arguments::End::{self, High, Low};
 use crate::commands::arguments::{NO_KEYS, NOT_POSITIVE, at_least, wait_ms};
@@ -13,7 +14,6 @@ use crate::commands::collections::sorted_ranges::with_scores;
 use crate::execution::flags::{FAST, GROWS, WRITE};
 use crate::execution::spec::{NONE, ONE, Spec, TWO, spec};
 use crate::execution::tx::Tx;
-use crate::limits::WAITED_KEYS_MAX;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
@@ -86,7 +86,7 @@ async fn bpop(tx: &Tx, words: &[Bytes], kind: Kind, end: End) -> Result<Reply> {
     let last = words.len() - 1;
     timeout(&words[last])?;
     let keys = &words[1..last];
-    check_waited(keys)?;
+    blocking::check_key_count(keys)?;
     let Some((key, taken)) = (Pop {
         keys,
         kind,
@@ -96,7 +96,7 @@ async fn bpop(tx: &Tx, words: &[Bytes], kind: Kind, end: End) -> Result<Reply> {
     .take(tx)
     .await?
     else {
-        return wait(tx, kind, keys).await;
+        return blocking::wait(tx, kind, keys).await;
     };
     let element = taken.into_iter().flat_map(pair).take(if kind == List { 1 } else { 2 });
     Ok(Reply::Array([Reply::Bulk(key)].into_iter().chain(element).collect()))
@@ -117,9 +117,9 @@ async fn mpop(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
 async fn bmpop(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     let keys = Pop::of_many_keys(&words[2..], kind)?.keys;
     timeout(&words[1])?;
-    check_waited(keys)?;
+    blocking::check_key_count(keys)?;
     match mpop(tx, &words[1..], kind).await? {
-        Reply::NilArray => wait(tx, kind, keys).await,
+        Reply::NilArray => blocking::wait(tx, kind, keys).await,
         reply => Ok(reply),
     }
 }
@@ -146,33 +146,9 @@ async fn blmove(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     ends_of_move(words)?;
     timeout(&words[words.len() - 1])?;
     match lmove(tx, words).await? {
-        Reply::Nil if tx.can_wait() => wait(tx, List, &words[1..2]).await,
+        Reply::Nil if tx.can_wait() => blocking::wait(tx, List, &words[1..2]).await,
         reply => Ok(reply),
     }
-}
-
-/// Refuses too many keys, whether or not they have elements now.
-pub(crate) fn check_waited(keys: &[Bytes]) -> Result<()> {
-    if keys.len() <= WAITED_KEYS_MAX {
-        return Ok(());
-    }
-    Err(Error::new(format!(
-        "TOOLARGE a blocking command may name {WAITED_KEYS_MAX} keys, and this one names {}; wait on several \
-         connections",
-        keys.len()
-    )))
-}
-
-/// Lets the job wait for elements at the keys. Returns the reply for a timeout.
-pub(crate) async fn wait(tx: &Tx, kind: Kind, keys: &[Bytes]) -> Result<Reply> {
-    for key in keys {
-        tx.work(1).await;
-        tx.hold(key.len())?;
-        if tx.can_wait() {
-            tx.wait_for(kind, key);
-        }
-    }
-    Ok(Reply::NilArray)
 }
 
 impl<'a> Pop<'a> {

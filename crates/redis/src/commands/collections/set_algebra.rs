@@ -11,7 +11,6 @@ use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, Entry, order_of, score_of};
 use crate::commands::arguments::{NO_KEYS, at_least, unless_zero};
-use crate::commands::collections::counted;
 use crate::commands::collections::sorted_ranges::with_scores;
 use crate::execution::flags::{GROWS, READ, WRITE};
 use crate::execution::spec::{ALL, NONE, ONE, Spec, spec};
@@ -85,7 +84,7 @@ async fn plain(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -
         for (_, member) in scores.into_keys() {
             target.add(&member).await?;
         }
-        return target.save().await.map(counted);
+        return target.save().await.map(Reply::unsigned);
     }
     let mut members: Vec<Bytes> = scores.into_keys().map(|(_, member)| member).collect();
     if members.len() as u64 <= ORDERED_MEMBERS_MAX {
@@ -106,7 +105,7 @@ async fn sintercard(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
     let mut combination = Combination::new(tx, Intersection, keys, &[Set]).await?;
     combination.count_max = unless_zero(limit);
-    combination.sift(None).await.map(counted)
+    combination.sift(None).await.map(Reply::unsigned)
 }
 
 async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -> Result<Reply> {
@@ -121,7 +120,7 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) 
     let mut combination = Combination::new(tx, operation, keys, &[SortedSet, Set]).await?;
     combination.read_options(options, output)?;
     if output == Count {
-        return combination.sift(None).await.map(counted);
+        return combination.sift(None).await.map(Reply::unsigned);
     }
     let mut sorted = BTreeSet::new();
     for ((_, member), score) in combination.scores().await? {
@@ -137,7 +136,7 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) 
     }
     let mut target = Collection::replacing(tx, &words[1], SortedSet);
     target.fill(sorted).await?;
-    target.save().await.map(counted)
+    target.save().await.map(Reply::unsigned)
 }
 
 impl<'a> Combination<'a> {

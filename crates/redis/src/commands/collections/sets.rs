@@ -1,11 +1,11 @@
 //! The commands that add, find and remove members of a set. Some serve other types too.
 
 use bytes::Bytes;
-use torc_txn::Kind::{self, Set};
+use torc_txn::Kind::Set;
 
 use crate::collection::Collection;
 use crate::commands::arguments::{NOT_POSITIVE, at_least};
-use crate::commands::collections::counted;
+use crate::commands::collections::generic::{contains, length, remove};
 use crate::commands::collections::listings::smembers;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, TWO, spec};
@@ -24,24 +24,6 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("scard", 2, READ | FAST, ONE, "set", length, "Counts the members", Set),
 ];
 
-pub(crate) async fn length(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
-    Ok(counted(Collection::open(tx, &words[1], kind).await?.len()))
-}
-
-pub(crate) async fn contains(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
-    let mut collection = Collection::open(tx, &words[1], kind).await?;
-    Ok(Reply::flag(collection.contains(&words[2]).await?))
-}
-
-pub(crate) async fn remove(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
-    let mut collection = Collection::open(tx, &words[1], kind).await?;
-    let before = collection.len();
-    for member in &words[2..] {
-        collection.remove(member).await?;
-    }
-    Ok(counted(before - collection.save().await?))
-}
-
 async fn sadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut set = Collection::open(tx, &words[1], Set).await?;
     let reply = sadd_to(&mut set, words).await?;
@@ -53,7 +35,7 @@ pub(super) async fn sadd_to(set: &mut Collection<'_>, words: &[Bytes]) -> Result
     for member in &words[2..] {
         set.add(member).await?;
     }
-    Ok(counted(set.len() - before))
+    Ok(Reply::unsigned(set.len() - before))
 }
 
 async fn smismember(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

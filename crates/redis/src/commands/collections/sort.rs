@@ -8,7 +8,6 @@ use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, order_of};
 use crate::commands::arguments::{End, lenient_float, unless_negative};
-use crate::commands::collections::counted;
 use crate::execution::flags::{GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -66,7 +65,7 @@ async fn sort(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     for value in values {
         list.insert_at(list.len(), &value.unwrap_or_default()).await?;
     }
-    list.save().await.map(counted)
+    list.save().await.map(Reply::unsigned)
 }
 
 impl<'a> Options<'a> {

@@ -8,7 +8,6 @@ use torc_txn::Kind::SortedSet;
 use crate::collection::{Collection, Gap, Side, order_of};
 use crate::commands::arguments::End::{self, High, Low};
 use crate::commands::arguments::{lenient_float, ranks_of, unless_negative};
-use crate::commands::collections::counted;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, TWO, spec};
 use crate::execution::tx::Tx;
@@ -76,19 +75,19 @@ async fn zrangestore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .await?;
     let mut target = Collection::replacing(tx, &words[1], SortedSet);
     target.fill(members).await?;
-    target.save().await.map(counted)
+    target.save().await.map(Reply::unsigned)
 }
 
 async fn count(tx: &Tx, words: &[Bytes], by: By) -> Result<Reply> {
     let (_, ranks) = select(tx, &words[1..], by, Low).await?;
-    Ok(counted(ranks.end - ranks.start))
+    Ok(Reply::unsigned(ranks.end - ranks.start))
 }
 
 async fn remove(tx: &Tx, words: &[Bytes], by: By) -> Result<Reply> {
     let (mut set, ranks) = select(tx, &words[1..], by, Low).await?;
     set.remove_range(ranks.clone()).await?;
     set.save().await?;
-    Ok(counted(ranks.end - ranks.start))
+    Ok(Reply::unsigned(ranks.end - ranks.start))
 }
 
 impl Query {

@@ -5,8 +5,7 @@ use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, score_of};
 use crate::commands::arguments::End::{self, High, Low};
-use crate::commands::collections::counted;
-use crate::commands::collections::sets::{length, remove};
+use crate::commands::collections::generic::{length, remove};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -78,7 +77,7 @@ pub(super) async fn zadd_to(set: &mut Collection<'_>, (options, members): Scored
     Ok(if options & INCR != 0 {
         last_score
     } else {
-        counted(count)
+        Reply::unsigned(count)
     })
 }
 
@@ -146,7 +145,7 @@ async fn zrank(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
         return Ok(if has_score { Reply::NilArray } else { Reply::Nil });
     };
     let rank = set.rank_of(&words[2], &entry).await?;
-    let rank = counted(if end == Low { rank } else { set.len() - 1 - rank });
+    let rank = Reply::unsigned(if end == Low { rank } else { set.len() - 1 - rank });
     Ok(if has_score {
         Reply::Array(vec![rank, Reply::Double(score_of(entry.note))])
     } else {

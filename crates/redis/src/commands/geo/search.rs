@@ -5,7 +5,6 @@ use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, Side, order_of, score_of};
 use crate::commands::arguments::End;
-use crate::commands::collections::counted;
 use crate::commands::geo::coordinates::{Area, Place};
 use crate::commands::geo::{distance, metres_of, place_of, position};
 use crate::execution::tx::Tx;
@@ -136,7 +135,7 @@ async fn store(tx: &Tx, key: &Bytes, found: Vec<Match>, stores_distance: bool) -
             .put_score(&member, if stores_distance { distance } else { score })
             .await?;
     }
-    target.save().await.map(counted)
+    target.save().await.map(Reply::unsigned)
 }
 
 impl Match {

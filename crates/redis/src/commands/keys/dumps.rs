@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use torc_txn::Kind;
 
+use crate::backup::building::build;
 use crate::backup::element::Element;
 use crate::backup::reading::all_elements;
 use crate::collection::Collection;
-use crate::commands::backup::import::build;
 use crate::commands::keys::expiry::{Deadline, Unit};
 use crate::commands::keys::generic::arrive;
 use crate::execution::flags::{GROWS, READ, WRITE};

@@ -5,6 +5,7 @@ use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::ELEMENT_PREFIX_BYTES;
 use torc_txn::{Head, Kind, Walk};
 
+use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::trims::has_body_apart;
 use crate::commands::subcommands::{help, subcommand};
@@ -13,6 +14,7 @@ use crate::execution::spec::{ALL, ONE, SECOND, Spec, TWO, spec};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
+use crate::protocol::type_name::type_name;
 use crate::protocol::word::Word;
 
 #[rustfmt::skip]
@@ -29,11 +31,6 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.revision", 2, READ | FAST, ONE, "torc", revision, "The revision of a key: its ETag, or a lock's token"),
     spec!("torc.watch", -2, READ | FAST | NO_SCRIPT, ALL, "torc", watch, "The revision of the bucket; WATCH uses it"),
 ];
-
-/// What TYPE answers.
-pub fn type_name(kind: Kind) -> &'static str {
-    ["string", "hash", "list", "set", "zset", "stream"][kind as usize]
-}
 
 async fn del(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
@@ -150,9 +147,7 @@ async fn arrive_from(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result
 
 /// Puts a whole value at a key, and wakes the clients that wait there.
 pub(crate) async fn arrive(tx: &Tx, key: &Bytes, head: &Head) -> Result<()> {
-    if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
-        tx.signal(head.kind, key);
-    }
+    blocking::wake(tx, head.kind, key);
     tx.put_head(key, head).await?;
     if head.kind == Kind::Hash {
         Collection::open_as_stored(tx, key, &[Kind::Hash])

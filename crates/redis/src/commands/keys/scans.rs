@@ -2,21 +2,18 @@
 //! every leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
-use torc_txn::kv::ListedPage;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{self, Name, PLACES};
 use torc_txn::slots::{SLOTS, SlotRange};
-use torc_txn::{Head, Job, Range};
+use torc_txn::{Head, Range};
 
-use crate::commands::keys::generic::type_name;
 use crate::execution::flags::READ;
 use crate::execution::spec::{NONE, Spec, spec};
 use crate::execution::tx::Tx;
-use crate::jobs::encoding::RedisJob;
-use crate::protocol::caller::Caller;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
+use crate::protocol::type_name::type_name;
 use crate::protocol::word::Word;
 
 /// In a split bucket a key's place begins with its slot.
@@ -123,19 +120,10 @@ impl Listing<'_> {
     }
 }
 
-/// See [`Language::listed_page`](torc_txn::Language::listed_page).
-pub(crate) fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
-    let mut commands = job.commands();
-    let words = commands.next().filter(|_| commands.next().is_none())?;
-    let (name, arguments) = words.split_first()?;
-    match (Caller::name_in(name), arguments) {
-        (name, [cursor, ..]) if name.is("scan") => {
-            let cursor = number::cursor(cursor).filter(|cursor| *cursor < PLACES)?;
-            Some(ListedPage::Scan((cursor / PLACES_OF_SLOT) as u16))
-        }
-        (name, []) if name.is("torc.keyspace") => Some(ListedPage::Statistics),
-        _ => None,
-    }
+/// The slot in which a SCAN with this cursor continues; `None` if the cursor is invalid.
+pub(crate) fn slot_of_cursor(word: &[u8]) -> Option<u16> {
+    let cursor = number::cursor(word).filter(|cursor| *cursor < PLACES)?;
+    Some((cursor / PLACES_OF_SLOT) as u16)
 }
 
 async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

@@ -4,8 +4,10 @@ use bytes::Bytes;
 use torc_txn::scripts::{self, Shelf};
 
 use crate::commands::scripts::run::{Invocation, examine};
+use crate::commands::scripts::shebang::{split_shebang, value_of};
 use crate::commands::scripts::texts::sha_of;
-use crate::commands::scripts::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand, value_of};
+use crate::commands::scripts::{NOT_BUSY, is_flush_mode, unknown_subcommand};
+use crate::commands::subcommands::help;
 use crate::execution::tx::Tx;
 use crate::interpreter::{Flags, Goal};
 use crate::protocol::error::{Error, Result};

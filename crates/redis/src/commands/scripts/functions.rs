@@ -8,8 +8,10 @@ use torc_txn::scripts::SHA_BYTES;
 
 use crate::commands::scripts::libraries::Library;
 use crate::commands::scripts::run::Invocation;
+use crate::commands::scripts::shebang::split_shebang;
 use crate::commands::scripts::texts::sha_of;
-use crate::commands::scripts::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
+use crate::commands::scripts::{NOT_BUSY, is_flush_mode, unknown_subcommand};
+use crate::commands::subcommands::help;
 use crate::execution::tx::Tx;
 use crate::interpreter::{Function, Goal};
 use crate::protocol::error::{Error, Result};

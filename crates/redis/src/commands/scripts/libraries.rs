@@ -11,7 +11,7 @@ use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::names::{Name, end_of, lasting};
 
 use crate::commands::scripts::run::examine;
-use crate::commands::scripts::{split_shebang, value_of};
+use crate::commands::scripts::shebang::{split_shebang, value_of};
 use crate::execution::tx::Tx;
 use crate::interpreter::{Flags, Function, Goal, check_name};
 use crate::limits::LIBRARIES_BYTES_MAX;

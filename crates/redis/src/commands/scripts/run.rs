@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::dispatch;
 use crate::execution::flags::NO_SCRIPT;
-use crate::execution::spec::find;
 use crate::execution::tx::Tx;
 use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
@@ -125,8 +125,8 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Fu
         tx.work(work).await;
         match stop {
             Stop::Pause => {}
-            Stop::Command(words) => match admit(&words, is_read_only) {
-                Ok(()) => reply = Some(tx.call(&words).await),
+            Stop::Command(words) => match admit(tx, &words, is_read_only) {
+                Ok(()) => reply = Some(dispatch::call(tx, &words).await),
                 Err(error) => reply = Some(error.into()),
             },
             Stop::End(End::Returned(reply)) => return Ok((reply, Vec::new())),
@@ -140,9 +140,9 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Fu
     )))
 }
 
-fn admit(words: &[Bytes], is_read_only: bool) -> Result<()> {
+fn admit(tx: &Tx, words: &[Bytes], is_read_only: bool) -> Result<()> {
     const NOT_ALLOWED: Error = Error::fixed("ERR This Redis command is not allowed from script");
-    Err(match find(&words[0]) {
+    Err(match tx.commands.find(&words[0]) {
         None if NOT_OF_BUCKETS.iter().any(|name| words[0].is(name)) => NOT_ALLOWED,
         None => Error::fixed("ERR Unknown Redis command called from script"),
         Some(spec) if !spec.takes(words.len()) => {

@@ -6,7 +6,6 @@ use crate::collection::Collection;
 use crate::collection::groups::{Consumer, Group, Pending};
 use crate::collection::stream_id::Id;
 use crate::commands::arguments::End;
-use crate::commands::collections::counted;
 use crate::commands::streams::groups::open;
 use crate::commands::streams::read::{bound, entry, rank_of};
 use crate::execution::tx::Tx;
@@ -84,9 +83,14 @@ async fn summary(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (mut stream, group) = open(tx, &words[1], &words[2], "").await?;
     let ranks = stream.listed(group.pending(), &Bytes::new()).await?;
     if ranks.is_empty() {
-        return Ok(Reply::Array(vec![counted(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
+        return Ok(Reply::Array(vec![
+            Reply::unsigned(0),
+            Reply::Nil,
+            Reply::Nil,
+            Reply::NilArray,
+        ]));
     }
-    let mut reply = vec![counted(ranks.end - ranks.start)];
+    let mut reply = vec![Reply::unsigned(ranks.end - ranks.start)];
     for rank in [ranks.start, ranks.end - 1] {
         reply.push(stream.pending_at(&group, rank).await?.id.reply());
     }

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use torc_txn::Kind::Stream;
 
+use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::groups::{Consumer, Group};
 use crate::collection::stream_id::Id;
-use crate::commands::collections::counted;
 use crate::commands::streams::info::Counts;
 use crate::commands::streams::read::{Request, entry, rank_of};
 use crate::commands::subcommands::{help, subcommand};
@@ -77,14 +77,14 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         }
         (_, Some(group)) => match (name, stream.consumer(&group, &rest[0]).await?) {
             ("createconsumer", None) => stream.join(&group, &rest[0]).await.map(|_| Reply::flag(true))?,
-            ("delconsumer", Some(consumer)) => counted(stream.remove_consumer(&group, &consumer).await?),
+            ("delconsumer", Some(consumer)) => Reply::unsigned(stream.remove_consumer(&group, &consumer).await?),
             _ => Reply::flag(false),
         },
     };
     stream.save().await?;
     if matches!(name, "destroy" | "setid") {
         // Those who wait get an error, or older entries.
-        tx.signal(Stream, key);
+        blocking::wake(tx, Stream, key);
     }
     Ok(reply)
 }
@@ -218,5 +218,5 @@ pub(crate) async fn xack(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             count += u64::from(stream.acknowledge(&group, Id::parse(word, 0)?).await?);
         }
     }
-    stream.save().await.map(|_| counted(count))
+    stream.save().await.map(|_| Reply::unsigned(count))
 }

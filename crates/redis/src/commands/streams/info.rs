@@ -7,7 +7,6 @@ use crate::collection::Collection;
 use crate::collection::groups::{Group, List};
 use crate::collection::stream_id::Id;
 use crate::commands::arguments::unless_zero;
-use crate::commands::collections::counted;
 use crate::commands::streams::claims::row;
 use crate::commands::streams::groups::no_group;
 use crate::commands::streams::read::{entries, entry, first_id};
@@ -115,20 +114,20 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
         deleted_max,
     } = Counts::of(stream).await?;
     let mut fields = vec![
-        ("length", counted(length)),
+        ("length", Reply::unsigned(length)),
         // Clients demand these two. They count the blocks in which `~` trims.
-        ("radix-tree-keys", counted(length.div_ceil(BLOCK_ENTRIES))),
-        ("radix-tree-nodes", counted(length.div_ceil(BLOCK_ENTRIES) + 1)),
+        ("radix-tree-keys", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES))),
+        ("radix-tree-nodes", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES) + 1)),
         ("last-generated-id", last.reply()),
         ("max-deleted-entry-id", deleted_max.reply()),
-        ("entries-added", counted(added)),
+        ("entries-added", Reply::unsigned(added)),
         ("recorded-first-entry-id", first.reply()),
     ];
     if let Some(count) = full {
         fields.push(("entries", entries(stream, 0..length.min(count)).await?));
         fields.push(("groups", groups(stream, full).await?));
     } else {
-        fields.push(("groups", counted(stream.count_of(List::GROUPS).await?)));
+        fields.push(("groups", Reply::unsigned(stream.count_of(List::GROUPS).await?)));
         for (name, rank) in [("first-entry", 0), ("last-entry", length.saturating_sub(1))] {
             fields.push((
                 name,
@@ -147,7 +146,7 @@ async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply>
     let (counts, mut described) = (Counts::of(stream).await?, Vec::new());
     for rank in stream.listed(List::GROUPS, &Bytes::new()).await? {
         let group = stream.group_at(rank).await?;
-        let pending_count = counted(stream.count_of(group.pending()).await?);
+        let pending_count = Reply::unsigned(stream.count_of(group.pending()).await?);
         let mut fields = vec![("name", Reply::Bulk(group.name.clone()))];
         let progress = [
             ("last-delivered-id", group.last.reply()),
@@ -160,7 +159,7 @@ async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply>
             fields.push(("pending", pending(stream, &group, group.pending(), count).await?));
             fields.push(("consumers", consumers(stream, &group, full).await?));
         } else {
-            fields.push(("consumers", counted(stream.count_of(group.consumers()).await?)));
+            fields.push(("consumers", Reply::unsigned(stream.count_of(group.consumers()).await?)));
             fields.push(("pending", pending_count));
             fields.extend(progress);
         }
@@ -175,7 +174,7 @@ async fn consumers(stream: &mut Collection<'_>, group: &Group, full: Option<u64>
     let (since, never) = (|ms: u64| Reply::unsigned(now_ms.saturating_sub(ms)), Reply::Integer(-1));
     for rank in stream.listed(group.consumers(), &Bytes::new()).await? {
         let consumer = stream.consumer_at(rank).await?;
-        let pending_count = counted(stream.count_of(consumer.pending()).await?);
+        let pending_count = Reply::unsigned(stream.count_of(consumer.pending()).await?);
         let mut fields = vec![("name", Reply::Bulk(consumer.name.clone()))];
         if let Some(count) = full {
             fields.push(("seen-time", Reply::unsigned(consumer.seen_ms)));

@@ -3,17 +3,15 @@
 mod claims;
 mod groups;
 mod info;
-mod read;
+pub(crate) mod read;
 mod write;
 
 use torc_txn::Kind;
 
 use crate::commands::arguments::End;
-use crate::commands::collections::sets::length;
+use crate::commands::collections::generic::length;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{NONE, ONE, SECOND, Spec, spec};
-
-pub use read::{pin_job, pinned};
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[

@@ -1,17 +1,15 @@
 //! The commands that read a stream.
 
 use bytes::Bytes;
-use torc_txn::Job;
 use torc_txn::Kind::Stream;
 use torc_txn::codec::Reader;
 use torc_txn::limits::ITEM_BYTES;
 
+use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::stream_id::Id;
 use crate::commands::arguments::{End, unless_zero, wait_ms};
-use crate::commands::collections::pops::{check_waited, wait};
 use crate::execution::tx::Tx;
-use crate::jobs::encoding::JobBuilder;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
@@ -26,7 +24,7 @@ const UNBALANCED_IN_GROUP: Error =
 
 /// The words of an XREAD or XREADGROUP.
 #[derive(Default)]
-pub(super) struct Request<'a> {
+pub(crate) struct Request<'a> {
     pub keys: &'a [Bytes],
     pub ids: &'a [Bytes],
     pub count: u64,
@@ -93,37 +91,8 @@ pub(crate) fn wait_of(words: &[Bytes]) -> Option<u64> {
     Request::parse(words).ok()?.wait_ms
 }
 
-/// For an `XREAD BLOCK` with a `$`: the job that finds the newest ids. Pass its reply to [`pinned`].
-///
-/// A job that waits is run again when an entry comes. By then `$` would mean that entry, and the reader would miss it.
-pub fn pin_job(words: &[Bytes]) -> Option<Job> {
-    words.first().filter(|name| name.is("xread"))?;
-    let request = Request::parse(words).ok().filter(|request| request.wait_ms.is_some())?;
-    let mut job = JobBuilder::transaction(&[]);
-    for (key, _) in request.keys.iter().zip(request.ids).filter(|(_, id)| id.is("$")) {
-        job.push([b"torc.xlast", &key[..]]);
-    }
-    (job.commands() > 0).then(|| job.finish())
-}
-
-/// The words of an XREAD with an id in the place of each `$`. They are unchanged if the reply is an error.
-pub fn pinned(words: &[Bytes], reply: &Reply) -> Vec<Bytes> {
-    fn items(reply: &Reply) -> &[Reply] {
-        if let Reply::Array(items) = reply { items } else { &[] }
-    }
-    let ids_at = words.len() - Request::parse(words).map_or(0, |request| request.ids.len());
-    let mut words = words.to_vec();
-    for (word, newest) in words[ids_at..].iter_mut().filter(|id| id.is("$")).zip(items(reply)) {
-        *word = match newest {
-            Reply::Bulk(id) => id.clone(),
-            _ => Bytes::from_static(b"0"),
-        };
-    }
-    words
-}
-
 impl<'a> Request<'a> {
-    pub(super) fn parse(words: &'a [Bytes]) -> Result<Self> {
+    pub(crate) fn parse(words: &'a [Bytes]) -> Result<Self> {
         let (name, mut rest) = words.split_first().ok_or(Error::SYNTAX)?;
         let (mut request, is_in_group) = (
             Self {
@@ -161,14 +130,14 @@ impl<'a> Request<'a> {
     }
 
     pub(super) fn check_keys(&self) -> Result<()> {
-        self.wait_ms.map_or(Ok(()), |_| check_waited(self.keys))
+        self.wait_ms.map_or(Ok(()), |_| blocking::check_key_count(self.keys))
     }
 
     /// Answers what was found in each stream, or waits.
     pub(super) async fn answer(&self, tx: &Tx, found: Vec<(Reply, Reply)>) -> Result<Reply> {
         match (found.is_empty(), self.wait_ms) {
             (false, _) => Ok(Reply::Keyed(found)),
-            (true, Some(_)) => wait(tx, Stream, self.keys).await,
+            (true, Some(_)) => blocking::wait(tx, Stream, self.keys).await,
             (true, None) => Ok(Reply::NilArray),
         }
     }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use torc_txn::Kind::Stream;
 use torc_txn::codec::put_bytes;
 
+use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::stream_id::Id;
 use crate::commands::arguments::unless_zero;
-use crate::commands::collections::counted;
 use crate::commands::streams::read::rank_of;
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
@@ -68,7 +68,7 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     options.trim(&mut stream).await?;
     stream.save().await?;
     // Readers wake even if the stream is no longer than before.
-    tx.signal(Stream, &words[1]);
+    blocking::wake(tx, Stream, &words[1]);
     Ok(id.reply())
 }
 
@@ -85,13 +85,13 @@ pub(crate) async fn xtrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     let before = stream.len();
     options.trim(&mut stream).await?;
-    Ok(counted(before - stream.save().await?))
+    Ok(Reply::unsigned(before - stream.save().await?))
 }
 
 pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     if !stream.exists() {
-        return Ok(counted(0));
+        return Ok(Reply::unsigned(0));
     }
     let before = stream.len();
     for word in &words[2..] {
@@ -101,7 +101,7 @@ pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             stream.history.deleted_max = stream.history.deleted_max.max(id.0);
         }
     }
-    Ok(counted(before - stream.save().await?))
+    Ok(Reply::unsigned(before - stream.save().await?))
 }
 
 pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

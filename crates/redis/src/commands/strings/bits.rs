@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::commands::strings::values::{fresh, padded, read, span, update};
+use crate::commands::strings::values::{padded, read, span, update};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -169,7 +169,7 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if length == 0 {
         tx.remove(&words[2]).await?;
     } else {
-        tx.put_head(&words[2], &fresh(tx, result.into())?).await?;
+        tx.put_head(&words[2], &tx.new_string(result.into())?).await?;
     }
     Ok(Reply::count(length))
 }

@@ -1,7 +1,7 @@
 //! Strings. The whole value lies in the head.
 
 use bytes::Bytes;
-use torc_txn::{Head, Kind};
+use torc_txn::Kind;
 
 use crate::commands::keys::expiry::{Deadline, Unit};
 use crate::commands::strings::conditions::Condition;
@@ -99,15 +99,9 @@ pub(crate) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
     Ok(tx.head_of(key, Kind::String).await?.map(|head| head.body))
 }
 
-/// The head for a string that replaces whatever a key holds.
-pub(crate) fn fresh(tx: &Tx, value: Bytes) -> Result<Head> {
-    tx.check_value(value.len())?;
-    Ok(tx.new_head(Kind::String, value))
-}
-
 /// Changes the string at a key. Its expiry and content type stay.
 pub(crate) async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
-    let mut head = fresh(tx, value)?;
+    let mut head = tx.new_string(value)?;
     let old = tx.head(key).await?;
     if let Some(old) = &old {
         (head.expiry, head.content_type) = (old.expiry, old.content_type.clone());
@@ -181,7 +175,7 @@ async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: Options) -> Res
     if !is_allowed {
         return Ok(reply);
     }
-    let mut head = fresh(tx, value.clone())?;
+    let mut head = tx.new_string(value.clone())?;
     match (deadline, &old) {
         (Some(Deadline::Past), _) => return Ok(tx.remove(key).await.map(|_| reply)?),
         (Some(Deadline::At(expiry)), _) => head.expiry = Some(expiry),
@@ -234,7 +228,7 @@ fn pairs<'a>(words: &'a [Bytes], command: &str) -> Result<&'a [[Bytes; 2]]> {
 
 async fn mset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     for [key, value] in pairs(words, "mset")? {
-        tx.put_head(key, &fresh(tx, value.clone())?).await?;
+        tx.put_head(key, &tx.new_string(value.clone())?).await?;
     }
     Ok(Reply::OK)
 }

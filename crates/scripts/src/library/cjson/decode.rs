@@ -2,9 +2,9 @@
 
 use crate::library::buffer::Buffer;
 use crate::library::cjson::Setting;
-use crate::library::{Results, one};
+use crate::library::native::one;
 use crate::number;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::Value;
 use crate::vm::{Fault, Result};

@@ -2,10 +2,10 @@
 
 use crate::library::buffer::{Buffer, PIECE_BYTES};
 use crate::library::cjson::Setting;
-use crate::library::{Results, one};
+use crate::library::native::one;
 use crate::metering::meter;
 use crate::number;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::Value;
 use crate::vm::{Fault, Result};

@@ -5,9 +5,9 @@ mod encode;
 
 use std::rc::Rc;
 
-use crate::library::{Functions, Results, bound_library, one};
+use crate::library::native::{Functions, bound_library, one};
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::Value;
 

@@ -1,10 +1,10 @@
 //! `string.format`: the part of C's `printf` that Lua offers.
 
 use crate::library::buffer::Buffer;
-use crate::library::{Results, one};
+use crate::library::native::one;
 use crate::number;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 
 /// What stands behind a `%`.
 struct Directive<'a> {

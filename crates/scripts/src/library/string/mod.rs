@@ -5,9 +5,9 @@ mod pattern;
 pub(super) mod search;
 
 use crate::library::buffer::{Buffer, PIECE_BYTES};
-use crate::library::{Functions, Results, one};
+use crate::library::native::{Functions, one};
 use crate::metering::meter;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("byte", codes),

@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-use crate::library::{Results, one};
+use crate::library::native::one;
 use crate::limits::CAPTURES_MAX;
 use crate::metering::meter;
 use crate::number;
 use crate::vm::Result;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::value::Value;
 
 pub(crate) struct Matcher<'a> {

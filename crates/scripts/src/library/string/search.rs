@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use crate::library::buffer::{Buffer, PIECE_BYTES};
+use crate::library::native::{none, one};
 use crate::library::string::part;
 use crate::library::string::pattern::Matcher;
-use crate::library::{Results, none, one};
 use crate::metering::meter;
-use crate::vm::call::Call;
+use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::{Function, Value};
 use crate::vm::{Result, Vm, first};

@@ -12,7 +12,8 @@ use torc_txn::{Head, Kind};
 use crate::collection::node::Node;
 use crate::collection::trims::{BODY_PART, has_body_apart};
 use crate::collection::{Body, Text};
-use crate::{Memory, Reply};
+use crate::memory::Memory;
+use crate::protocol::reply::Reply;
 
 /// Which command, two numbers for it, and some elements.
 type Step = (u8, usize, usize, Vec<String>);

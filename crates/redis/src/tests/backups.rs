@@ -6,7 +6,8 @@ use proptest::prelude::{any, prop_oneof, proptest};
 use torc_txn::Kind;
 
 use crate::backup::piece::Piece;
-use crate::{Memory, Reply};
+use crate::memory::Memory;
+use crate::protocol::reply::Reply;
 
 const READS: [&str; 6] = [
     "TORC.KVGET @",

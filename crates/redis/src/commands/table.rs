@@ -1,0 +1,60 @@
+//! The table of all commands. Each file of handlers brings its own rows, in a constant named `SPECS`.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+
+use crate::commands::{backup, collections, geo, keys, kv, scripts, server, streams, strings};
+use crate::execution::command_index::CommandIndex;
+use crate::execution::spec::Spec;
+use crate::memcached;
+
+static FILES: &[&[Spec]] = &[
+    collections::set_algebra::SPECS,
+    collections::field_expiry::SPECS,
+    geo::SPECS,
+    collections::hashes::SPECS,
+    collections::listings::SPECS,
+    collections::lists::SPECS,
+    collections::pops::SPECS,
+    collections::sorted_ranges::SPECS,
+    collections::sets::SPECS,
+    collections::sort::SPECS,
+    collections::sorted_sets::SPECS,
+    streams::SPECS,
+    backup::SPECS,
+    memcached::SPECS,
+    strings::bitfields::SPECS,
+    strings::bits::SPECS,
+    strings::conditions::SPECS,
+    keys::dumps::SPECS,
+    keys::expiry::SPECS,
+    strings::hyperloglog::SPECS,
+    keys::generic::SPECS,
+    keys::keyspace::SPECS,
+    strings::lcs::SPECS,
+    kv::locks::SPECS,
+    keys::memory_usage::SPECS,
+    keys::scans::SPECS,
+    scripts::SPECS,
+    server::SPECS,
+    strings::values::SPECS,
+    kv::values::SPECS,
+];
+
+pub(crate) static INDEX: LazyLock<CommandIndex> = LazyLock::new(|| CommandIndex::new(commands()));
+
+/// All commands.
+pub fn commands() -> impl Iterator<Item = &'static Spec> {
+    FILES.iter().copied().flatten()
+}
+
+/// The command with this name, in upper or lower case.
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    INDEX.find(name)
+}
+
+/// The milliseconds that a well-formed blocking command may wait; `u64::MAX` is for ever.
+pub fn wait_of(words: &[Bytes]) -> Option<u64> {
+    find(words.first()?).filter(|spec| spec.takes(words.len()))?.wait?(words)
+}

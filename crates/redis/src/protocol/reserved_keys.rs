@@ -1,0 +1,5 @@
+//! The names of keys that have a special meaning in Torc.
+
+/// An import builds a key of several pieces under a staging name with this prefix. Exports, keyspace notifications and
+/// the sweep of expired fields leave such keys out.
+pub(crate) const UNFINISHED: &[u8] = b"\xfftorc-import:";
