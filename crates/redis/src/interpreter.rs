@@ -15,7 +15,23 @@ pub trait Interpreter {
 /// A script that is under way. It may be dropped at any stop.
 pub trait Script {
     /// Runs until the next stop, and says about how many microseconds that took. `reply` answers [`Stop::Command`].
-    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize);
+    fn advance(&mut self, reply: Option<Reply>) -> Slice;
+
+    #[doc(hidden)]
+    #[deprecated = "use `Script::advance`"]
+    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
+        let Slice { stop, work_us } = self.advance(reply);
+        (stop, work_us)
+    }
+}
+
+/// One uninterrupted run of a script.
+#[derive(Debug)]
+pub struct Slice {
+    /// Why it has ended.
+    pub stop: Stop,
+    /// About how long it took, estimated from the script's steps.
+    pub work_us: usize,
 }
 
 /// What to do with a text.

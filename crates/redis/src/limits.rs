@@ -5,7 +5,7 @@ pub use torc_txn::scripts::SCRIPTS_KEPT_MAX;
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub(crate) const WORDS_MAX: usize = 1 << 20;
 /// Words of a job that are searched for keys to prefetch. That is done without a pause.
-pub(crate) const LOOKED_AT_WORDS_MAX: usize = 4096;
+pub(crate) const PREFETCH_WORDS_MAX: usize = 4096;
 /// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
 pub(crate) const WAITED_KEYS_MAX: usize = 1024;
 /// A field of a hash and its value together. An import must carry both in one job.

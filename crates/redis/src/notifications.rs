@@ -6,13 +6,27 @@ use torc_txn::{KeyChange, KeyEvent};
 use crate::execution::flags::READ;
 use crate::execution::spec::Spec;
 use crate::execution::tx::Tx;
-use crate::protocol::reserved_keys::UNFINISHED;
+use crate::protocol::reserved_keys::STAGING_PREFIX;
 use crate::protocol::word::Word;
 
 /// The letters of `notify-keyspace-events`, by their bits. The cluster stores those.
 const LETTERS: &[u8] = b"g$lshzxetdnKEm";
 /// What `A` stands for.
 const ALL: u16 = (1 << 10) - 1;
+
+#[derive(Clone, Copy, PartialEq)]
+struct Event<'a> {
+    /// The letter of `notify-keyspace-events` that turns it on.
+    class: u8,
+    name: &'a str,
+}
+
+impl Event<'_> {
+    const SET: Self = Self {
+        class: b'$',
+        name: "set",
+    };
+}
 
 /// Reads a value of `notify-keyspace-events`.
 pub fn parse_events(letters: &[u8]) -> Option<u16> {
@@ -76,7 +90,7 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
                 if is_rename {
                     publish(tx, b'n', "new", &words[2]);
                 }
-                removal_of(command, words, &key).inspect(|(class, name)| send(*class, name));
+                removal_of(command, words, &key).inspect(|event| send(event.class, event.name));
                 if !is_rename {
                     send(b'g', "del");
                 }
@@ -87,10 +101,10 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
                     send(b'n', "new");
                 }
                 let write = write_of(command, words, &key, has_new_expiry);
-                for (class, name) in write.into_iter().chain(removal_of(command, words, &key)) {
+                for Event { class, name } in write.into_iter().chain(removal_of(command, words, &key)) {
                     send(class, name);
                 }
-                if (has_new_expiry || names_expiry(command, words)) && write == Some((b'$', "set")) {
+                if (has_new_expiry || names_expiry(command, words)) && write == Some(Event::SET) {
                     send(b'g', "expire");
                 }
             }
@@ -106,7 +120,7 @@ fn names_expiry(command: &str, words: &[Bytes]) -> bool {
 
 /// One event for several writes of a key in a row.
 fn merged(mut events: Vec<KeyEvent>) -> Vec<KeyEvent> {
-    events.retain(|event| !event.key.starts_with(UNFINISHED));
+    events.retain(|event| !event.key.starts_with(STAGING_PREFIX));
     events.dedup_by(|later, earlier| {
         let is_own = |event: &KeyEvent| !matches!(event.change, KeyChange::Expired | KeyChange::Evicted);
         let is_same = later.key == earlier.key && is_own(later) && is_own(earlier);
@@ -124,7 +138,7 @@ fn merged(mut events: Vec<KeyEvent>) -> Vec<KeyEvent> {
 }
 
 /// The event of a command that takes elements from this key.
-fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8, &'a str)> {
+fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<Event<'a>> {
     let is_source = || *key == words[1];
     // The direction comes after the keys, which may have any name.
     let last_is = |this: &str, other: &str| {
@@ -133,7 +147,7 @@ fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8,
             .rfind(|word| word.is(this) || word.is(other))
             .is_some_and(|word| word.is(this))
     };
-    Some(match command {
+    let (class, name) = match command {
         "lpop" | "rpop" | "lrem" | "ltrim" => (b'l', command),
         "blpop" | "brpop" => (b'l', &command[1..]),
         "lmpop" | "blmpop" => (b'l', if last_is("left", "right") { "lpop" } else { "rpop" }),
@@ -148,14 +162,15 @@ fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8,
         "zmpop" | "bzmpop" => (b'z', if last_is("min", "max") { "zpopmin" } else { "zpopmax" }),
         "rename" | "renamenx" if is_source() => (b'g', "rename_from"),
         _ => return None,
-    })
+    };
+    Some(Event { class, name })
 }
 
 /// The event of any other command that writes this key.
-fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: bool) -> Option<(u8, &'a str)> {
+fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: bool) -> Option<Event<'a>> {
     let is_target = || *key == words[2];
     let has_word = |option: &str| words[2..].iter().any(|word| word.is(option));
-    Some(match command {
+    let (class, name) = match command {
         "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx" | "bitop" => (b'$', "set"),
         "torc.kvput" | "torc.lock" | "torc.mcwrite" => (b'$', "set"),
         "append" | "setrange" | "incrbyfloat" => (b'$', command),
@@ -199,7 +214,8 @@ fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: 
                 .find(|event| words[1].is(&event["xgroup-".len()..]))?,
         ),
         _ => return None,
-    })
+    };
+    Some(Event { class, name })
 }
 
 const GROUP_EVENTS: [&str; 4] = ["xgroup-create", "xgroup-delconsumer", "xgroup-destroy", "xgroup-setid"];

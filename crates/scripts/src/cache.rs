@@ -22,25 +22,31 @@ pub(crate) struct Cache(RefCell<Halves>);
 /// When the young half is full, it replaces the old one. A tree that is used moves to the young half.
 #[derive(Default)]
 struct Halves {
-    young: BTreeMap<Key, (Rc<Chunk>, usize)>,
-    old: BTreeMap<Key, (Rc<Chunk>, usize)>,
+    young: BTreeMap<Key, Cached>,
+    old: BTreeMap<Key, Cached>,
     young_bytes: usize,
+}
+
+struct Cached {
+    chunk: Rc<Chunk>,
+    /// The memory of the tree and of its key.
+    bytes: usize,
 }
 
 impl Cache {
     pub(crate) fn compile(&self, vm: &Vm, source: &'static str, text: &Bytes) -> Result<Rc<Chunk>> {
         meter::work_on(text.len() / 8);
         let key = (text.len(), source, text.clone());
-        if let Some((chunk, _)) = self.0.borrow().young.get(&key) {
+        if let Some(Cached { chunk, .. }) = self.0.borrow().young.get(&key) {
             return Ok(chunk.clone());
         }
         let (old, room) = (self.0.borrow_mut().old.remove(&key), meter::room());
-        let (chunk, bytes) = match old {
+        let Cached { chunk, bytes } = match old {
             Some(old) => old,
-            None => (
-                syntax::compile(vm, &Text::new(source), text)?,
-                room.abs_diff(meter::room()) + text.len() + size_of::<Key>(),
-            ),
+            None => Cached {
+                chunk: syntax::compile(vm, &Text::new(source), text)?,
+                bytes: room.abs_diff(meter::room()) + text.len() + size_of::<Key>(),
+            },
         };
         if bytes <= CACHE_BYTES_MAX / 2 {
             // A copy, since the text may be a part of a large job. What the cache frees is not credited to the script's
@@ -58,6 +64,6 @@ impl Halves {
             (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
         }
         self.young_bytes += bytes;
-        self.young.insert(key, (chunk, bytes));
+        self.young.insert(key, Cached { chunk, bytes });
     }
 }

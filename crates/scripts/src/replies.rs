@@ -61,19 +61,19 @@ fn map(vm: &Vm, pairs: impl Iterator<Item = (Reply, Reply)>) -> Result<Value> {
 /// No metamethod runs. The reply counts as memory, because tables that share their parts unfold in it.
 pub(crate) fn from_value(vm: &Vm, value: &Value) -> Result<Reply> {
     // A transaction puts one more array around it.
-    Unfolding {
+    ReplyBuilder {
         vm,
         held: Held::default(),
     }
     .value(value, 2)
 }
 
-struct Unfolding<'a> {
+struct ReplyBuilder<'a> {
     vm: &'a Vm<'a>,
     held: Held,
 }
 
-impl Unfolding<'_> {
+impl ReplyBuilder<'_> {
     fn value(&mut self, value: &Value, depth: usize) -> Result<Reply> {
         self.held.add(size_of::<Reply>());
         self.vm.descend()?;

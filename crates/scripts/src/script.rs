@@ -7,13 +7,13 @@ use std::rc::Rc;
 
 use corosensei::stack::DefaultStack;
 use torc_redis::Reply;
-use torc_redis::interpreter::{End, Interpreter, Script, Stop, Task};
+use torc_redis::interpreter::{End, Interpreter, Script, Slice, Stop, Task};
 
 use crate::cache::Cache;
 use crate::limits::{MEMORY_BYTES_MAX, STACK_BYTES, STEPS_PER_US};
 use crate::metering::{heap, meter};
 use crate::vm::context::{Context, Libraries};
-use crate::vm::{Fault, Fiber, Need, Resume};
+use crate::vm::{Fault, Fiber, Resume, Suspension};
 use crate::{library, task};
 
 thread_local! {
@@ -40,7 +40,7 @@ impl Default for Lua {
     fn default() -> Self {
         let mut last_id = 0;
         Self {
-            libraries: heap::numbering(&mut last_id, || Rc::new(library::build())),
+            libraries: heap::with_ids_after(&mut last_id, || Rc::new(library::build())),
             last_id,
             cache: Rc::default(),
             spare_stack: Rc::default(),
@@ -72,7 +72,7 @@ impl Lua {
             .take()
             .or_else(|| DefaultStack::new(STACK_BYTES).ok())?;
         let (mut last_id, cache) = (self.last_id, self.cache.clone());
-        let context = heap::numbering(&mut last_id, || {
+        let context = heap::with_ids_after(&mut last_id, || {
             Rc::new(Context::new(self.libraries.clone(), task.seed, task.caller.clone()))
         });
         let fiber = Fiber::new(context.clone(), stack, STACK_BYTES, move |vm, _| {
@@ -94,20 +94,21 @@ impl Running {
     fn resume(&mut self, reply: Option<Reply>) -> Stop {
         let resume = AssertUnwindSafe(
             || match self.fiber.resume(reply.map_or(Resume::Nothing, Resume::Reply)) {
-                ControlFlow::Continue(Need::Pause) => Stop::Pause,
-                ControlFlow::Continue(Need::Command(words)) => Stop::Command(words),
+                ControlFlow::Continue(Suspension::Pause) => Stop::Pause,
+                ControlFlow::Continue(Suspension::Command(words)) => Stop::Command(words),
                 ControlFlow::Break(Ok(end)) => Stop::End(end),
                 ControlFlow::Break(Err(Fault::Memory)) => Stop::End(End::Failed(format!(
                     "ERR a script may use {MEMORY_BYTES_MAX} bytes of memory, so nothing was written; do the work in \
                      smaller parts"
                 ))),
-                ControlFlow::Continue(Need::Yield(_)) | ControlFlow::Break(Err(Fault::Raised(_) | Fault::Stopped)) => {
+                ControlFlow::Continue(Suspension::Yield(_))
+                | ControlFlow::Break(Err(Fault::Raised(_) | Fault::Stopped)) => {
                     unreachable!("only coroutines yield, a task words its errors, and only a drop stops it")
                 }
             },
         );
         IS_GUARDED.set(true);
-        let stop = heap::numbering(&mut self.last_id, || catch_unwind(resume));
+        let stop = heap::with_ids_after(&mut self.last_id, || catch_unwind(resume));
         IS_GUARDED.set(false);
         let stop = stop.unwrap_or_else(|panic| {
             let text = panic
@@ -121,14 +122,14 @@ impl Running {
             )))
         });
         if matches!(stop, Stop::End(_)) {
-            self.context.suspects.empty_all();
+            self.context.cycle_candidates.empty_all();
         }
         stop
     }
 }
 
 impl Script for Running {
-    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
+    fn advance(&mut self, reply: Option<Reply>) -> Slice {
         let (mut room, garbage) = (self.room, std::mem::take(&mut self.garbage));
         let (garbage, steps) = meter::measure(&mut room, || {
             heap::in_slice(|| match self.stop {
@@ -138,7 +139,10 @@ impl Script for Running {
         });
         (self.room, self.garbage) = (room, garbage);
         let stop = self.stop.take_if(|_| self.garbage.is_empty());
-        (stop.unwrap_or(Stop::Pause), steps.div_ceil(STEPS_PER_US))
+        Slice {
+            stop: stop.unwrap_or(Stop::Pause),
+            work_us: steps.div_ceil(STEPS_PER_US),
+        }
     }
 }
 
@@ -146,7 +150,7 @@ impl Drop for Running {
     fn drop(&mut self) {
         heap::free_garbage(std::mem::take(&mut self.garbage));
         self.lua.spare_stack.set(self.fiber.stop());
-        self.context.suspects.empty_all();
+        self.context.cycle_candidates.empty_all();
     }
 }
 
@@ -167,7 +171,7 @@ mod tests {
                     ..Task::default()
                 })
                 .unwrap();
-            while matches!(running.go_on(None).0, Stop::Pause) {}
+            while matches!(running.advance(None).stop, Stop::Pause) {}
             running.room
         });
         -(room + own_room)
@@ -211,7 +215,7 @@ mod tests {
             let mut stop = Stop::Pause;
             while matches!(stop, Stop::Pause) {
                 let (room, work);
-                (room, (stop, work)) = (running.room, running.go_on(None));
+                (room, Slice { stop, work_us: work }) = (running.room, running.advance(None));
                 assert!(work <= 2 * SLICE_STEPS / STEPS_PER_US, "{body}: {work}");
                 assert!(running.room - room < 4 << 20, "{body}: freed at once");
             }

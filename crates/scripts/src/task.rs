@@ -9,7 +9,7 @@ use crate::replies;
 use crate::vm::context::Registry;
 use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Value};
-use crate::vm::{Fault, Raised, Result, Vm};
+use crate::vm::{Fault, Location, Raised, Result, Vm};
 
 pub(crate) fn perform(vm: &Vm, cache: &Cache, task: &Task) -> Result<End> {
     let (source, kind) = match task.goal {
@@ -77,8 +77,10 @@ fn list(vm: &Vm, words: &[Bytes]) -> Result<Value> {
 
 fn report(raised: &Raised, name: &[u8]) -> String {
     let words = words(&raised.value);
-    match &raised.place {
-        Some((source, line)) => format!("{words} script: {}, on {source}:{line}.", String::from_utf8_lossy(name)),
+    match &raised.location {
+        Some(Location { source, line }) => {
+            format!("{words} script: {}, on {source}:{line}.", String::from_utf8_lossy(name))
+        }
         None => words,
     }
 }

@@ -10,7 +10,7 @@ use crate::collection::Collection;
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 
-pub(crate) const UNSOUND: Error = Error::fixed(
+pub(crate) const INVALID_PIECE: Error = Error::fixed(
     "ERR this is no record of a consistent bucket, or it is damaged; send one exactly as the export gave it",
 );
 
@@ -22,7 +22,7 @@ pub(crate) async fn build(tx: &Tx, key: &Bytes, kind: Kind, elements: Vec<Elemen
             head.content_type = content_type.clone();
             return Ok(tx.put_head(key, &head).await?);
         }
-        (Kind::String, _) => return Err(UNSOUND),
+        (Kind::String, _) => return Err(INVALID_PIECE),
         _ if are_first => Collection::replacing(tx, key, kind),
         _ => Collection::open_as_stored(tx, key, &[kind]).await?,
     };
@@ -56,7 +56,7 @@ async fn add(all: &mut Collection<'_>, element: Element) -> Result<()> {
             )
             .await
         }
-        _ => Err(UNSOUND),
+        _ => Err(INVALID_PIECE),
     }
 }
 
@@ -109,7 +109,7 @@ async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<
             let consumer = stream.join(&group, &consumer).await?;
             stream.assign(&group, &consumer, id, delivered_ms, deliveries).await?;
         }
-        _ => return Err(UNSOUND),
+        _ => return Err(INVALID_PIECE),
     }
     Ok(())
 }

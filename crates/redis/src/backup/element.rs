@@ -10,7 +10,7 @@ use bytes::Bytes;
 use torc_txn::Kind;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 
 /// Times are those of the calendar.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,15 +28,15 @@ pub(crate) enum Element {
     },
     Scored(Bytes, f64),
     /// Of a stream, with its fields and values, each after its length. The others follow all entries, in this order.
-    Entry(Id, Bytes),
-    LastId(Id),
+    Entry(StreamId, Bytes),
+    LastId(StreamId),
     History {
         added: u64,
-        deleted_max: Id,
+        deleted_max: StreamId,
     },
     Group {
         name: Bytes,
-        last: Id,
+        last: StreamId,
         entries_read: Option<u64>,
     },
     Consumer {
@@ -48,7 +48,7 @@ pub(crate) enum Element {
     Pending {
         group: Bytes,
         consumer: Bytes,
-        id: Id,
+        id: StreamId,
         delivered_ms: u64,
         deliveries: u64,
     },
@@ -86,7 +86,7 @@ impl Element {
 
     /// The plain form, which every release reads, unless it can't hold them.
     pub(super) fn to_plain(kind: Kind, elements: &[Self], is_last: bool) -> Option<Vec<Bytes>> {
-        let mut words = Vec::from_iter((kind == Kind::Stream).then(|| Id(0).to_bytes()));
+        let mut words = Vec::from_iter((kind == Kind::Stream).then(|| StreamId(0).to_bytes()));
         for element in elements.iter().cloned() {
             match element {
                 Self::String { content_type, value } => words.extend([content_type, value]),
@@ -123,14 +123,14 @@ impl Element {
                 member.clone(),
                 f64::from_be_bytes(score[..].try_into().ok()?),
             )),
-            (Kind::Stream, [id, fields]) => Some(Self::Entry(Id::from_bytes(id)?, fields.clone())),
+            (Kind::Stream, [id, fields]) => Some(Self::Entry(StreamId::from_bytes(id)?, fields.clone())),
             _ => None,
         };
         let width = if matches!(kind, Kind::List | Kind::Set) { 1 } else { 2 };
         let last_id = last_id
             .iter()
             .filter(|_| is_last)
-            .map(|id| Id::from_bytes(id).map(Self::LastId));
+            .map(|id| StreamId::from_bytes(id).map(Self::LastId));
         words.chunks(width).map(element).chain(last_id).collect()
     }
 
@@ -180,7 +180,7 @@ impl Element {
 
     pub(super) fn from_word(word: &Bytes) -> Option<Self> {
         let reader = &mut Reader::new(word);
-        let id = |reader: &mut Reader| Some(Id::new(reader.number()?, reader.number()?));
+        let id = |reader: &mut Reader| Some(StreamId::new(reader.number()?, reader.number()?));
         let maybe = |reader: &mut Reader| Some(reader.number()?.checked_sub(1));
         let element = match reader.byte()? {
             b'f' => Self::Field {

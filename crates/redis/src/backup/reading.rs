@@ -5,9 +5,9 @@ use torc_txn::limits::PIPELINE_BYTES;
 use torc_txn::{Expiry, Head, Kind};
 
 use crate::backup::element::Element;
-use crate::collection::groups::{Group, List};
-use crate::collection::stream_id::Id;
-use crate::collection::trims::has_body_apart;
+use crate::collection::groups::{Group, RowList};
+use crate::collection::stream_id::StreamId;
+use crate::collection::trims::has_external_body;
 use crate::collection::{Collection, Entry, Side, score_of};
 use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
@@ -20,14 +20,21 @@ const SCATTERED_MAX: usize = 1_000;
 
 /// Where a piece begins.
 #[derive(Clone)]
-pub(crate) enum Place {
+pub(crate) enum PiecePosition {
     /// A rank in a list, an id in a stream, or the hash of a member.
     Element(u128),
     /// Among a stream's groups, after its entries.
-    Row(List, Bytes),
+    Row(RowList, Bytes),
 }
 
-impl Default for Place {
+/// The elements of one piece.
+pub(crate) struct Batch {
+    pub elements: Vec<Element>,
+    /// Where the next piece begins; `None` after the last one.
+    pub next: Option<PiecePosition>,
+}
+
+impl Default for PiecePosition {
     fn default() -> Self {
         Self::Element(0)
     }
@@ -40,15 +47,15 @@ pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
 
 /// All elements of a key that was just read.
 pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Vec<Element>> {
-    if head.kind == Kind::SortedSet && has_body_apart(head) {
+    if head.kind == Kind::SortedSet && has_external_body(head) {
         return by_score(&mut Collection::open(tx, key, head.kind).await?).await;
     }
-    let (mut all, mut next) = (Vec::new(), Some(Place::default()));
-    while let Some(place) = next {
-        let part;
-        (part, next) = elements(tx, key, head, place).await?;
-        tx.hold(size_of_val(&part[..]))?;
-        all.extend(part);
+    let (mut all, mut next) = (Vec::new(), Some(PiecePosition::default()));
+    while let Some(position) = next {
+        let batch = read_batch(tx, key, head, position).await?;
+        tx.hold(size_of_val(&batch.elements[..]))?;
+        all.extend(batch.elements);
+        next = batch.next;
     }
     Ok(all)
 }
@@ -65,15 +72,16 @@ async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
 }
 
 /// The elements of one piece, and the place of the next one.
-pub(crate) async fn elements(tx: &Tx, key: &Bytes, head: &Head, from: Place) -> Result<(Vec<Element>, Option<Place>)> {
+pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<Batch> {
     if head.kind == Kind::String {
         let (content_type, value) = (head.content_type.clone(), head.body.clone());
-        return Ok((vec![Element::String { content_type, value }], None));
+        let elements = vec![Element::String { content_type, value }];
+        return Ok(Batch { elements, next: None });
     }
     let all = &mut Collection::open_as_stored(tx, key, &[head.kind]).await?;
     let from = match from {
-        Place::Element(from) => from,
-        Place::Row(list, name) => return rows(all, list, &name).await,
+        PiecePosition::Element(from) => from,
+        PiecePosition::Row(list, name) => return rows(all, list, &name).await,
     };
     let (mut entries, rest) = entries(all, from).await?;
     if from == 0 && entries.is_empty() && all.has_trimmed_members() {
@@ -97,23 +105,24 @@ pub(crate) async fn elements(tx: &Tx, key: &Bytes, head: &Head, from: Place) -> 
                 }
             }
             Kind::SortedSet => Element::Scored(name, score_of(entry.note)),
-            Kind::Stream => Element::Entry(Id::of(&entry)?, value),
+            Kind::Stream => Element::Entry(StreamId::of(&entry)?, value),
         });
     }
     if rest.is_some() || all.kind != Kind::Stream {
-        return Ok((elements, rest.map(Place::Element)));
+        let next = rest.map(PiecePosition::Element);
+        return Ok(Batch { elements, next });
     }
-    elements.push(Element::LastId(Id(all.serial)));
+    elements.push(Element::LastId(StreamId(all.serial)));
     // An older node could not pass the piece on.
     if all.has_history() && !tx.moment().has_old_members {
         elements.push(Element::History {
             added: all.history.added,
-            deleted_max: Id(all.history.deleted_max),
+            deleted_max: StreamId(all.history.deleted_max),
         });
     }
-    let (rows, rest) = rows(all, List::GROUPS, &Bytes::new()).await?;
+    let Batch { elements: rows, next } = rows(all, RowList::GROUPS, &Bytes::new()).await?;
     elements.extend(rows);
-    Ok((elements, rest))
+    Ok(Batch { elements, next })
 }
 
 /// The entries of one piece. Members of one hash stay together, because no place lies between them.
@@ -125,7 +134,7 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
     }
     let ranks = match all.kind {
         Kind::List => from as u64..all.len(),
-        Kind::Stream => all.sequence.rank(&Id(from).before()).await?..all.len(),
+        Kind::Stream => all.sequence.rank(&StreamId(from).before()).await?..all.len(),
         _ => all.members.rank(&Side::Before.of_order(from as u64)).await?..all.members.len(),
     };
     let (mut entries, mut bytes, mut last) = (Vec::new(), 0, None);
@@ -134,16 +143,16 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
             Kind::List | Kind::Stream => all.sequence.at(rank).await?,
             _ => all.members.at(rank).await?,
         };
-        let place = match all.kind {
+        let position = match all.kind {
             Kind::List => rank.into(),
-            Kind::Stream => Id::of(&entry)?.0,
+            Kind::Stream => StreamId::of(&entry)?.0,
             _ => entry.order.into(),
         };
         bytes += entry.key.len() + entry.value.len();
-        if last.replace(place).is_some_and(|last| last != place)
+        if last.replace(position).is_some_and(|last| last != position)
             && (bytes > PIPELINE_BYTES || entries.len() >= count_max || passed >= ELEMENTS_MAX)
         {
-            return Ok((entries, Some(place)));
+            return Ok((entries, Some(position)));
         }
         if !all.is_trimmed(&entry).await? {
             entries.push(entry);
@@ -153,11 +162,11 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
 }
 
 /// A stream's groups, and then the consumers and the pending entries of each, from a row on.
-async fn rows(stream: &mut Collection<'_>, first: List, from: &Bytes) -> Result<(Vec<Element>, Option<Place>)> {
-    let mut lists: Vec<(List, Option<Group>)> = Vec::new();
+async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Result<Batch> {
+    let mut lists: Vec<(RowList, Option<Group>)> = Vec::new();
     if stream.kind == Kind::Stream {
-        lists.push((List::GROUPS, None));
-        for rank in stream.listed(List::GROUPS, &Bytes::new()).await? {
+        lists.push((RowList::GROUPS, None));
+        for rank in stream.listed(RowList::GROUPS, &Bytes::new()).await? {
             let group = stream.group_at(rank).await?;
             lists.extend([(group.consumers(), Some(group.clone())), (group.pending(), Some(group))]);
         }
@@ -168,17 +177,18 @@ async fn rows(stream: &mut Collection<'_>, first: List, from: &Bytes) -> Result<
         for rank in stream.listed(list, if list == first { from } else { &start }).await? {
             let (name, element) = row(stream, list, group.as_ref(), rank).await?;
             if elements.len() >= SCATTERED_MAX {
-                return Ok((elements, Some(Place::Row(list, name))));
+                let next = Some(PiecePosition::Row(list, name));
+                return Ok(Batch { elements, next });
             }
             stream.tx.hold(element.bytes())?;
             elements.push(element);
         }
     }
-    Ok((elements, None))
+    Ok(Batch { elements, next: None })
 }
 
 /// A row, after the name that it has in its list.
-async fn row(stream: &mut Collection<'_>, list: List, group: Option<&Group>, rank: u64) -> Result<(Bytes, Element)> {
+async fn row(stream: &mut Collection<'_>, list: RowList, group: Option<&Group>, rank: u64) -> Result<(Bytes, Element)> {
     Ok(match group {
         None => {
             let Group {

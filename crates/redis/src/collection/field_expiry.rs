@@ -20,7 +20,7 @@ use crate::execution::tx::Tx;
 use crate::limits::EXPIRED_FIELDS_MAX;
 use crate::notifications::notify;
 use crate::protocol::error::{Error, Result};
-use crate::protocol::reserved_keys::UNFINISHED;
+use crate::protocol::reserved_keys::STAGING_PREFIX;
 
 const BY_FIELD: u64 = 0;
 /// Each may remove many fields, and clients wait meanwhile.
@@ -31,7 +31,7 @@ const HASHES_PER_PIECE: u32 = 64;
 struct Swept(RefCell<Name>);
 
 /// A restored field that only a clock which is far off could judge is looked at again after so many milliseconds.
-const UNSOUND_CLOCK_WAIT_MS: u64 = 10_000;
+const SKEWED_CLOCK_RETRY_MS: u64 = 10_000;
 
 /// The time by which the fields of one hash expire.
 #[derive(Clone, Copy, PartialEq)]
@@ -44,7 +44,7 @@ struct Clock {
 }
 
 /// The expiry of a field, as it is stored.
-struct Row {
+struct ExpiryRow {
     at_ms: u64,
     wall_ms: u64,
     /// Of the clock that `at_ms` refers to.
@@ -54,13 +54,13 @@ struct Row {
 impl Clock {
     fn of(tx: &Tx, key: &[u8]) -> Self {
         let moment = tx.moment();
-        let (now_ms, calendar, is_sound) = match tx.steady_date(key) {
+        let (now_ms, calendar, is_trusted) = match tx.steady_date(key) {
             Some(date) => (date.now_ms, Some(date.calendar), true),
             // Until a group has a steady calendar it goes by the nodes', and one that is far off expires nothing.
             None if tx.is_split() => (moment.wall_ms, None, !moment.is_wall_unsound),
             None => (moment.time_ms, None, true),
         };
-        let due_ms = if is_sound { now_ms } else { 0 };
+        let due_ms = if is_trusted { now_ms } else { 0 };
         Self {
             now_ms,
             calendar,
@@ -69,7 +69,7 @@ impl Clock {
     }
 }
 
-impl Row {
+impl ExpiryRow {
     fn decode(value: Bytes) -> Result<Self> {
         let mut reader = Reader::new(&value);
         let (at_ms, wall_ms) = reader.number().zip(reader.number()).ok_or(Error::DAMAGED)?;
@@ -129,13 +129,13 @@ impl<'a> Collection<'a> {
         let Some(Expiry { at_ms, wall_ms }) = expiry else {
             return self.unset_row(field).await;
         };
-        self.tx.check_members("the expiry of fields")?;
+        self.tx.check_upgraded("the expiry of fields")?;
         self.tx.start_steady_calendar();
         let Clock { now_ms, calendar, .. } = self.clock();
         let at_ms = translated(at_ms, self.tx.moment().time_ms, now_ms);
         self.set_row(
             field,
-            Row {
+            ExpiryRow {
                 at_ms,
                 wall_ms,
                 calendar,
@@ -144,7 +144,7 @@ impl<'a> Collection<'a> {
         .await
     }
 
-    async fn set_row(&mut self, field: &Bytes, row: Row) -> Result<()> {
+    async fn set_row(&mut self, field: &Bytes, row: ExpiryRow) -> Result<()> {
         self.unset_row(field).await?;
         let numbers = Vec::from_iter([row.at_ms, row.wall_ms].into_iter().chain(row.calendar));
         self.sequence.set(BY_FIELD, field, &packed(&numbers, b"")).await?;
@@ -157,7 +157,7 @@ impl<'a> Collection<'a> {
     async fn unset_row(&mut self, field: &Bytes) -> Result<()> {
         if let Some(old) = self.sequence.unset(BY_FIELD, field).await? {
             self.sequence
-                .unset(Row::decode(old)?.at_ms.saturating_add(1), field)
+                .unset(ExpiryRow::decode(old)?.at_ms.saturating_add(1), field)
                 .await?;
         }
         Ok(())
@@ -186,8 +186,12 @@ impl<'a> Collection<'a> {
         Clock::of(self.tx, self.key)
     }
 
-    async fn expiry_row(&mut self, field: &Bytes) -> Result<Option<Row>> {
-        self.sequence.get(BY_FIELD, field).await?.map(Row::decode).transpose()
+    async fn expiry_row(&mut self, field: &Bytes) -> Result<Option<ExpiryRow>> {
+        self.sequence
+            .get(BY_FIELD, field)
+            .await?
+            .map(ExpiryRow::decode)
+            .transpose()
     }
 
     /// Each field has two rows, and those by time come second.
@@ -228,8 +232,8 @@ impl<'a> Collection<'a> {
         if self.tx.is_split() {
             let (row, clock) = (self.expiry_row(field).await?.ok_or(Error::DAMAGED)?, self.clock());
             if row.is_restored(clock) && self.tx.moment().is_wall_unsound {
-                let at_ms = clock.now_ms + UNSOUND_CLOCK_WAIT_MS;
-                return self.set_row(field, Row { at_ms, ..row }).await;
+                let at_ms = clock.now_ms + SKEWED_CLOCK_RETRY_MS;
+                return self.set_row(field, ExpiryRow { at_ms, ..row }).await;
             } else if row.is_restored(clock) && row.wall_ms >= self.tx.moment().wall_ms {
                 return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
             }
@@ -300,7 +304,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         let key = name.slice(name.len().min(now.len())..);
         tx.delete(name);
         tx.note_swept(TimeIndex::OfLanguage, 1, lag_ms);
-        if !key.starts_with(UNFINISHED) {
+        if !key.starts_with(STAGING_PREFIX) {
             // A key of another type, or a damaged one, must not hold up the others.
             if let Ok(hash) = tx.operation(Collection::open(tx, &key, Kind::Hash)).await {
                 // More of its fields may be due at the same time.

@@ -14,7 +14,7 @@ use torc_txn::codec::Reader;
 
 use crate::collection::Collection;
 use crate::collection::rows::{Row, packed};
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::limits::CONSUMER_NAME_BYTES_MAX;
 use crate::notifications;
 use crate::protocol::error::{Error, Result};
@@ -25,7 +25,7 @@ const GROUPS: u64 = 0;
 pub(crate) struct Group {
     pub name: Bytes,
     /// The last entry that it has delivered.
-    pub last: Id,
+    pub last: StreamId,
     /// How many entries the stream had got up to that one, if that is known.
     pub entries_read: Option<u64>,
     number: u64,
@@ -42,7 +42,7 @@ pub(crate) struct Consumer {
 
 /// An entry that was delivered, and is not acknowledged yet.
 pub(crate) struct Pending {
-    pub id: Id,
+    pub id: StreamId,
     pub consumer: Bytes,
     pub delivered_ms: u64,
     pub deliveries: u64,
@@ -50,24 +50,24 @@ pub(crate) struct Pending {
 
 /// Whose rows are listed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct List(pub u64);
+pub(crate) struct RowList(pub u64);
 
-impl List {
+impl RowList {
     pub(crate) const GROUPS: Self = Self(GROUPS);
 }
 
 impl Group {
-    pub(crate) fn consumers(&self) -> List {
-        List(self.number << 1)
+    pub(crate) fn consumers(&self) -> RowList {
+        RowList(self.number << 1)
     }
 
-    pub(crate) fn pending(&self) -> List {
-        List(self.number << 1 | 1)
+    pub(crate) fn pending(&self) -> RowList {
+        RowList(self.number << 1 | 1)
     }
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(value);
-        let (number, last) = (reader.counter()?, Id::new(reader.number()?, reader.number()?));
+        let (number, last) = (reader.counter()?, StreamId::new(reader.number()?, reader.number()?));
         let entries_read = reader.number()?.checked_sub(1);
         Some(Self {
             name,
@@ -79,8 +79,8 @@ impl Group {
 }
 
 impl Consumer {
-    pub(crate) fn pending(&self) -> List {
-        List(self.number << 1)
+    pub(crate) fn pending(&self) -> RowList {
+        RowList(self.number << 1)
     }
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
@@ -97,7 +97,7 @@ impl Consumer {
 
 impl Pending {
     /// With the list of its consumer.
-    fn decode(id: Id, value: &Bytes) -> Option<(Self, List)> {
+    fn decode(id: StreamId, value: &Bytes) -> Option<(Self, RowList)> {
         let mut reader = Reader::new(value);
         let (owner, delivered_ms, deliveries) = (reader.counter()?, reader.number()?, reader.number()?);
         let consumer = Bytes::copy_from_slice(reader.left());
@@ -108,18 +108,18 @@ impl Pending {
                 delivered_ms,
                 deliveries,
             },
-            List(owner << 1),
+            RowList(owner << 1),
         ))
     }
 }
 
 impl Collection<'_> {
     /// The ranks of a list, from a name or the bytes of an id on.
-    pub(crate) async fn listed(&mut self, list: List, from: &Bytes) -> Result<Range<u64>> {
+    pub(crate) async fn listed(&mut self, list: RowList, from: &Bytes) -> Result<Range<u64>> {
         self.members.rows(list.0, from).await
     }
 
-    pub(crate) async fn count_of(&mut self, list: List) -> Result<u64> {
+    pub(crate) async fn count_of(&mut self, list: RowList) -> Result<u64> {
         self.listed(list, &Bytes::new())
             .await
             .map(|ranks| ranks.end - ranks.start)
@@ -138,9 +138,9 @@ impl Collection<'_> {
     }
 
     /// Stores a group under a name that none has.
-    pub(crate) async fn add_group(&mut self, name: &Bytes, last: Id, entries_read: Option<u64>) -> Result<()> {
-        self.tx.check_members("consumer groups")?;
-        let (name, number) = (name.clone(), self.draw_for(name)?);
+    pub(crate) async fn add_group(&mut self, name: &Bytes, last: StreamId, entries_read: Option<u64>) -> Result<()> {
+        self.tx.check_upgraded("consumer groups")?;
+        let (name, number) = (name.clone(), self.next_number_for(name)?);
         self.put_group(&Group {
             name,
             last,
@@ -185,7 +185,7 @@ impl Collection<'_> {
         if let Some(consumer) = self.consumer(group, name).await? {
             return Ok(consumer);
         }
-        let (number, seen_ms) = (self.draw_for(name)?, self.tx.moment().wall_ms);
+        let (number, seen_ms) = (self.next_number_for(name)?, self.tx.moment().wall_ms);
         let consumer = Consumer {
             name: name.clone(),
             seen_ms,
@@ -215,7 +215,7 @@ impl Collection<'_> {
             .map(|_| count)
     }
 
-    pub(crate) async fn pending(&mut self, group: &Group, id: Id) -> Result<Option<Pending>> {
+    pub(crate) async fn pending(&mut self, group: &Group, id: StreamId) -> Result<Option<Pending>> {
         let value = self.members.get(group.pending().0, &id.to_bytes()).await?;
         value
             .map(|value| Ok(Pending::decode(id, &value).ok_or(Error::DAMAGED)?.0))
@@ -223,7 +223,12 @@ impl Collection<'_> {
     }
 
     /// The first pending entry from an id on, in the list of a group or of one of its consumers.
-    pub(crate) async fn next_pending(&mut self, group: &Group, list: List, from: Id) -> Result<Option<Pending>> {
+    pub(crate) async fn next_pending(
+        &mut self,
+        group: &Group,
+        list: RowList,
+        from: StreamId,
+    ) -> Result<Option<Pending>> {
         match self.listed(list, &from.to_bytes()).await?.next() {
             Some(rank) => self.pending_at(group, rank).await.map(Some),
             None => Ok(None),
@@ -233,7 +238,7 @@ impl Collection<'_> {
     /// The pending entry at a rank of such a list.
     pub(crate) async fn pending_at(&mut self, group: &Group, rank: u64) -> Result<Pending> {
         let row = self.members.row(rank).await?;
-        let id = Id::from_bytes(&row.key).ok_or(Error::DAMAGED)?;
+        let id = StreamId::from_bytes(&row.key).ok_or(Error::DAMAGED)?;
         if row.order == group.pending().0 {
             return Ok(Pending::decode(id, &row.value).ok_or(Error::DAMAGED)?.0);
         }
@@ -245,7 +250,7 @@ impl Collection<'_> {
         &mut self,
         group: &Group,
         consumer: &Consumer,
-        id: Id,
+        id: StreamId,
         delivered_ms: u64,
         deliveries: u64,
     ) -> Result<()> {
@@ -258,7 +263,7 @@ impl Collection<'_> {
     }
 
     /// False if the entry was not pending.
-    pub(crate) async fn acknowledge(&mut self, group: &Group, id: Id) -> Result<bool> {
+    pub(crate) async fn acknowledge(&mut self, group: &Group, id: StreamId) -> Result<bool> {
         let Some(value) = self.members.unset(group.pending().0, &id.to_bytes()).await? else {
             return Ok(false);
         };
@@ -266,7 +271,7 @@ impl Collection<'_> {
         self.members.unset(owner.0, &id.to_bytes()).await.map(|_| true)
     }
 
-    fn draw_for(&mut self, name: &[u8]) -> Result<u64> {
+    fn next_number_for(&mut self, name: &[u8]) -> Result<u64> {
         if name.len() > CONSUMER_NAME_BYTES_MAX {
             return Err(Error::new(format!(
                 "ERR the name of a group or a consumer may have {CONSUMER_NAME_BYTES_MAX} bytes; use a shorter one"

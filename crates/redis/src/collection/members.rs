@@ -13,7 +13,7 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 
 /// Where a member is, or where it would be inserted.
-pub(crate) struct Found {
+pub(crate) struct Lookup {
     pub rank: u64,
     pub hash: u64,
     pub entry: Option<Entry>,
@@ -28,7 +28,7 @@ pub(crate) fn hash_of(member: &[u8]) -> u64 {
 }
 
 impl Collection<'_> {
-    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Found> {
+    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Lookup> {
         let mut found = self.locate(member).await?;
         if let Some(entry) = &found.entry
             && self.is_trimmed(entry).await?
@@ -40,7 +40,7 @@ impl Collection<'_> {
     }
 
     /// Like [`Collection::find`], but it finds trimmed members too.
-    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Found> {
+    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Lookup> {
         self.tx.work(member.len() / 1024).await;
         let hash = hash_of(member);
         let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
@@ -50,7 +50,7 @@ impl Collection<'_> {
                 break;
             }
             if self.parts.is_equal(&entry.key, member).await? {
-                return Ok(Found {
+                return Ok(Lookup {
                     rank,
                     hash,
                     entry: Some(entry),
@@ -59,7 +59,7 @@ impl Collection<'_> {
             }
             rank += 1;
         }
-        Ok(Found {
+        Ok(Lookup {
             rank,
             hash,
             entry: None,
@@ -156,7 +156,7 @@ impl Collection<'_> {
         Ok(Box::new(by_note.into_values()))
     }
 
-    async fn insert(&mut self, found: Found, key: &Bytes, value: &Bytes) -> Result<()> {
+    async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {
         self.serial = self.serial.wrapping_add(1);
         let entry = Entry {
             order: found.hash,

@@ -36,7 +36,7 @@ pub(crate) use crate::collection::scores::order_of;
 pub(crate) use crate::collection::scores::score_of;
 pub(crate) use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
-use crate::collection::trims::{BODY_PART, has_body_apart};
+use crate::collection::trims::{BODY_PART, has_external_body};
 use crate::execution::tx::Tx;
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::protocol::error::{Error, Result};
@@ -53,7 +53,7 @@ pub(crate) struct Collection<'a> {
     /// Only a stream has one.
     pub history: History,
     /// What trims have left to the sweep.
-    chores: Tree<'a>,
+    sweep_tasks: Tree<'a>,
     /// The number in the note of the last of them.
     last_trim: u64,
     key: &'a Bytes,
@@ -83,7 +83,7 @@ pub(crate) struct Body {
     pub members: Node,
     history: History,
     /// Only a body that lies apart has these.
-    pub chores: Node,
+    pub sweep_tasks: Node,
     last_trim: u64,
 }
 
@@ -112,7 +112,7 @@ impl<'a> Collection<'a> {
         }
         tx.work(NODE_WORK).await;
         let body = match head.id {
-            Some(id) if has_body_apart(&head) => Box::pin(Body::load(tx, id)).await?.1,
+            Some(id) if has_external_body(&head) => Box::pin(Body::load(tx, id)).await?,
             _ => Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?,
         };
         let mut collection = Self::of(tx, key, head.kind, Some(head), body);
@@ -148,7 +148,7 @@ impl<'a> Collection<'a> {
             members: Tree::new(parts.clone(), body.members, members_sorted),
             serial: body.serial,
             history: body.history,
-            chores: Tree::new(parts.clone(), body.chores, Sorted::ByOrder),
+            sweep_tasks: Tree::new(parts.clone(), body.sweep_tasks, Sorted::ByOrder),
             last_trim: body.last_trim,
             indexed_ms: None,
             tx,
@@ -185,23 +185,25 @@ impl<'a> Collection<'a> {
         if self.has_field_expiry() || self.indexed_ms.is_some() {
             Box::pin(self.update_index()).await?;
         }
-        let was_apart = self.has_stored_parts() && self.head.as_ref().is_some_and(has_body_apart);
-        let has_chores = self.chores.len() > 0;
+        let was_external = self.has_stored_parts() && self.head.as_ref().is_some_and(has_external_body);
+        let has_sweep_tasks = self.sweep_tasks.len() > 0;
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
                 // Each part went with its element, so a queue that runs empty leaves nothing to sweep.
-                Some(head) if self.has_stored_parts() && !was_apart && !has_chores => self.tx.detach(self.key, head),
+                Some(head) if self.has_stored_parts() && !was_external && !has_sweep_tasks => {
+                    self.tx.detach(self.key, head)
+                }
                 _ => _ = self.tx.remove(self.key).await?,
             }
             return Ok(0);
         }
         let mut body = Vec::with_capacity(LEAF_BYTES);
-        if has_chores {
-            self.store_apart();
+        if has_sweep_tasks {
+            self.store_external_body();
         } else {
             self.store(&mut body);
         }
-        if was_apart && !has_chores {
+        if was_external && !has_sweep_tasks {
             self.parts.delete(BODY_PART);
         }
         let head = self
@@ -275,7 +277,7 @@ impl<'a> Collection<'a> {
     pub(crate) async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if self.rebuild([0..ranks.start, ranks.end..self.len()]).await? {
             return Ok(());
-        } else if ranks.end - ranks.start > self.few() && self.has_stored_parts() {
+        } else if ranks.end - ranks.start > self.few_elements_max() && self.has_stored_parts() {
             return Box::pin(self.detach(ranks)).await;
         }
         for rank in ranks.rev() {
@@ -297,7 +299,7 @@ impl<'a> Collection<'a> {
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
         let rows = self.row_count();
         let count = rows + kept.iter().map(|ranks| ranks.end - ranks.start).sum::<u64>();
-        if count >= self.len() / 8 || count > self.few() || !self.has_stored_parts() {
+        if count >= self.len() / 8 || count > self.few_elements_max() || !self.has_stored_parts() {
             return Ok(false);
         }
         let mut bytes = 0;
@@ -314,7 +316,8 @@ impl<'a> Collection<'a> {
             return Ok(false);
         }
         let new = Box::pin(self.copy(kept, self.key)).await?;
-        (self.parts, self.sequence, self.members, self.chores) = (new.parts, new.sequence, new.members, new.chores);
+        (self.parts, self.sequence, self.members, self.sweep_tasks) =
+            (new.parts, new.sequence, new.members, new.sweep_tasks);
         Ok(true)
     }
 

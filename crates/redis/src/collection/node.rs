@@ -24,7 +24,7 @@ pub(crate) struct Node {
     pub height: u8,
     /// Whether it differs from its record.
     pub is_changed: bool,
-    slots: Vec<Slot>,
+    spans: Vec<Span>,
     children: Vec<Child>,
     /// What it was read from.
     record: Bytes,
@@ -34,7 +34,7 @@ pub(crate) struct Node {
 
 /// Where an entry's bytes are.
 #[derive(Debug, Clone, Copy)]
-struct Slot {
+struct Span {
     start: u32,
     length: u16,
     /// How many of them are its key and value.
@@ -63,7 +63,7 @@ pub(super) struct Subtree {
 impl Node {
     /// The number of its entries.
     pub(crate) fn len(&self) -> usize {
-        self.slots.len()
+        self.spans.len()
     }
 
     /// The number of elements in or below it.
@@ -106,22 +106,22 @@ impl Node {
     }
 
     pub(crate) fn order(&self, at: usize) -> Option<u64> {
-        Entry::order_in(self.bytes_of(self.slots.get(at)?))
+        Entry::order_in(self.bytes_of(self.spans.get(at)?))
     }
 
     pub(crate) fn entry(&self, at: usize) -> Option<Entry> {
-        let slot = self.slots.get(at)?;
-        if slot.is_added {
-            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(slot))))
+        let span = self.spans.get(at)?;
+        if span.is_added {
+            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(span))))
         } else {
-            Entry::decode(&mut Reader::after(&self.record, slot.start as usize))
+            Entry::decode(&mut Reader::after(&self.record, span.start as usize))
         }
     }
 
     /// Adds an entry, which has a child unless this is a leaf.
     pub(crate) fn insert(&mut self, at: usize, entry: &Entry, child: Option<Child>) {
-        let slot = self.add(entry);
-        self.slots.insert(at, slot);
+        let span = self.add(entry);
+        self.spans.insert(at, span);
         if let Some(child) = child {
             self.children.insert(at, child);
         }
@@ -129,29 +129,29 @@ impl Node {
     }
 
     pub(crate) fn replace(&mut self, at: usize, entry: &Entry) {
-        let slot = self.add(entry);
-        if self.bytes_of(&slot) == self.bytes_of(&self.slots[at]) {
-            self.added.truncate(slot.start as usize);
+        let span = self.add(entry);
+        if self.bytes_of(&span) == self.bytes_of(&self.spans[at]) {
+            self.added.truncate(span.start as usize);
         } else {
-            (self.slots[at], self.is_changed) = (slot, true);
+            (self.spans[at], self.is_changed) = (span, true);
         }
     }
 
     /// Removes an entry, and returns its child.
     pub(crate) fn remove(&mut self, at: usize) -> Option<Child> {
-        self.slots.remove(at);
+        self.spans.remove(at);
         self.is_changed = true;
         (self.height > 0).then(|| self.children.remove(at))
     }
 
     pub(crate) fn set_count(&mut self, at: usize, count: u64) {
         if std::mem::replace(&mut self.children[at].count, count) != count {
-            (self.slots[at].unchanged_bytes, self.is_changed) = (0, true);
+            (self.spans[at].unchanged_bytes, self.is_changed) = (0, true);
         }
     }
 
     pub(crate) fn is_overfull(&self) -> bool {
-        let inline_bytes = || self.slots.iter().map(|slot| usize::from(slot.inline_bytes));
+        let inline_bytes = || self.spans.iter().map(|span| usize::from(span.inline_bytes));
         self.len() > NODE_ENTRIES_MAX || (self.height == 0 && inline_bytes().sum::<usize>() > LEAF_BYTES)
     }
 
@@ -167,23 +167,23 @@ impl Node {
         let mut cut = Node {
             height: self.height,
             is_changed: true,
-            slots: self.slots.drain(entries).collect(),
+            spans: self.spans.drain(entries).collect(),
             children: self.children.drain(children).collect(),
             record: self.record.clone(),
             added: Vec::new(),
         };
-        cut.added = in_use(&self.added, &mut cut.slots);
+        cut.added = in_use(&self.added, &mut cut.spans);
         cut
     }
 
     /// No fewer bytes than its encoding has.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let child_bytes = if self.height > 0 { 20 } else { 0 };
-        let of_slot = |slot: &Slot| match slot.unchanged_bytes {
-            0 => usize::from(slot.length) + child_bytes,
+        let of_span = |span: &Span| match span.unchanged_bytes {
+            0 => usize::from(span.length) + child_bytes,
             bytes => bytes.into(),
         };
-        2 + self.slots.iter().map(of_slot).sum::<usize>()
+        2 + self.spans.iter().map(of_span).sum::<usize>()
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -191,16 +191,16 @@ impl Node {
         put_number(out, self.len() as u64);
         // Neighbours in the record are copied together.
         let mut run = 0..0;
-        for (at, slot) in self.slots.iter().enumerate() {
-            let start = slot.start as usize;
-            if slot.unchanged_bytes == 0 || start != run.end {
+        for (at, span) in self.spans.iter().enumerate() {
+            let start = span.start as usize;
+            if span.unchanged_bytes == 0 || start != run.end {
                 out.extend_from_slice(&self.record[std::mem::take(&mut run)]);
             }
-            if slot.unchanged_bytes > 0 {
-                run = if run.is_empty() { start } else { run.start }..start + usize::from(slot.unchanged_bytes);
+            if span.unchanged_bytes > 0 {
+                run = if run.is_empty() { start } else { run.start }..start + usize::from(span.unchanged_bytes);
                 continue;
             }
-            out.extend_from_slice(self.bytes_of(slot));
+            out.extend_from_slice(self.bytes_of(span));
             if let Some(child) = self.children.get(at) {
                 put_number(out, child.part);
                 put_number(out, child.count);
@@ -217,7 +217,7 @@ impl Node {
         if length == 0 {
             return Some(Node::default());
         }
-        let mut slots = Vec::with_capacity(length + 1);
+        let mut spans = Vec::with_capacity(length + 1);
         let mut children = Vec::with_capacity(if height > 0 { length } else { 0 });
         let (mut rest, whole_bytes) = (reader.left(), reader.left().len());
         for _ in 0..length {
@@ -233,7 +233,7 @@ impl Node {
                     node: None,
                 });
             }
-            slots.push(Slot {
+            spans.push(Span {
                 start: (whole_bytes - before) as u32,
                 length,
                 inline_bytes,
@@ -244,26 +244,26 @@ impl Node {
         Some(Node {
             height,
             is_changed: false,
-            slots,
+            spans,
             children,
             record: reader.take(whole_bytes - rest.len())?,
             added: Vec::new(),
         })
     }
 
-    fn bytes_of(&self, slot: &Slot) -> &[u8] {
-        let bytes = if slot.is_added { &self.added[..] } else { &self.record };
-        &bytes[slot.start as usize..][..slot.length.into()]
+    fn bytes_of(&self, span: &Span) -> &[u8] {
+        let bytes = if span.is_added { &self.added[..] } else { &self.record };
+        &bytes[span.start as usize..][..span.length.into()]
     }
 
-    fn add(&mut self, entry: &Entry) -> Slot {
+    fn add(&mut self, entry: &Entry) -> Span {
         if self.added.len() > ADDED_BYTES_MAX {
-            self.added = in_use(&self.added, &mut self.slots);
+            self.added = in_use(&self.added, &mut self.spans);
         }
         let (start, inline_bytes) = (self.added.len(), entry.key.inline().len() + entry.value.inline().len());
         self.added.reserve(inline_bytes + 32);
         entry.encode(&mut self.added);
-        Slot {
+        Span {
             start: start as u32,
             length: (self.added.len() - start) as u16,
             inline_bytes: inline_bytes as u16,
@@ -274,11 +274,11 @@ impl Node {
 }
 
 /// The added entries that these slots name. The slots point into the result from now on.
-fn in_use(added: &[u8], slots: &mut [Slot]) -> Vec<u8> {
+fn in_use(added: &[u8], spans: &mut [Span]) -> Vec<u8> {
     let mut kept = Vec::new();
-    for slot in slots.iter_mut().filter(|slot| slot.is_added) {
-        let start = std::mem::replace(&mut slot.start, kept.len() as u32);
-        kept.extend_from_slice(&added[start as usize..][..slot.length.into()]);
+    for span in spans.iter_mut().filter(|span| span.is_added) {
+        let start = std::mem::replace(&mut span.start, kept.len() as u32);
+        kept.extend_from_slice(&added[start as usize..][..span.length.into()]);
     }
     kept
 }

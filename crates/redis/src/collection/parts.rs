@@ -22,7 +22,7 @@ pub(crate) struct Parts<'a> {
 
 impl Parts<'_> {
     /// The number for a new part.
-    pub(crate) fn draw(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         self.last.set(self.last.get().wrapping_add(1));
         self.last.get()
     }
@@ -62,7 +62,7 @@ impl Parts<'_> {
         if length <= SHORT_TEXT_BYTES_MAX {
             return Text::Short(bytes.clone());
         }
-        let part = self.draw();
+        let part = self.next_number();
         // A slice would keep the whole job in memory for as long as the record is cached.
         self.put(part, Bytes::copy_from_slice(bytes));
         Text::Long { part, length }

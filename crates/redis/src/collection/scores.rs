@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::collection::members::Found;
+use crate::collection::members::Lookup;
 use crate::collection::{Collection, Entry, Side, hash_of};
 use crate::protocol::error::{Error, Result};
 
@@ -24,7 +24,7 @@ pub(crate) fn score_of(order: u64) -> f64 {
     f64::from_bits(if order & SIGN == 0 { !order } else { order ^ SIGN })
 }
 
-impl Found {
+impl Lookup {
     pub(crate) fn score(&self) -> Option<f64> {
         self.entry.as_ref().map(|entry| score_of(entry.note))
     }
@@ -92,7 +92,7 @@ impl Collection<'_> {
     }
 
     /// Like [`Collection::put_score`], right after [`Collection::find`].
-    pub(crate) async fn put_score_at(&mut self, found: Found, member: &Bytes, score: f64) -> Result<()> {
+    pub(crate) async fn put_score_at(&mut self, found: Lookup, member: &Bytes, score: f64) -> Result<()> {
         let order = order_of(score);
         let key = match found.entry {
             Some(old) => {

@@ -11,20 +11,23 @@ const INVALID: Error = Error::fixed("ERR Invalid stream ID specified as stream c
 
 /// Milliseconds in the upper half, a sequence number in the lower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Id(pub u128);
+pub(crate) struct StreamId(pub u128);
 
-impl Id {
-    pub(crate) const MAX: Id = Id(u128::MAX);
+impl StreamId {
+    pub(crate) const MAX: StreamId = StreamId(u128::MAX);
 
-    pub(crate) fn new(ms: u64, sequence: u64) -> Id {
-        Id(u128::from(ms) << 64 | u128::from(sequence))
+    pub(crate) fn new(ms: u64, sequence: u64) -> StreamId {
+        StreamId(u128::from(ms) << 64 | u128::from(sequence))
     }
 
     /// Reads `ms-sequence`, or `ms` alone, which gets the given sequence number.
-    pub(crate) fn parse(word: &[u8], sequence: u64) -> Result<Id> {
+    pub(crate) fn parse(word: &[u8], sequence: u64) -> Result<StreamId> {
         match word.iter().position(|byte| *byte == b'-') {
-            Some(dash) => Ok(Id::new(Id::half(&word[..dash])?, Id::half(&word[dash + 1..])?)),
-            None => Ok(Id::new(Id::half(word)?, sequence)),
+            Some(dash) => Ok(StreamId::new(
+                StreamId::half(&word[..dash])?,
+                StreamId::half(&word[dash + 1..])?,
+            )),
+            None => Ok(StreamId::new(StreamId::half(word)?, sequence)),
         }
     }
 
@@ -33,9 +36,9 @@ impl Id {
         number::cursor(digits).ok_or(INVALID)
     }
 
-    pub(crate) fn of(entry: &Entry) -> Result<Id> {
+    pub(crate) fn of(entry: &Entry) -> Result<StreamId> {
         let sequence = entry.key.inline().try_into().map_err(|_| Error::DAMAGED)?;
-        Ok(Id::new(entry.order, u64::from_be_bytes(sequence)))
+        Ok(StreamId::new(entry.order, u64::from_be_bytes(sequence)))
     }
 
     /// Sixteen bytes that sort like it.
@@ -43,12 +46,12 @@ impl Id {
         Bytes::copy_from_slice(&self.0.to_be_bytes())
     }
 
-    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Id> {
-        bytes.try_into().ok().map(u128::from_be_bytes).map(Id)
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<StreamId> {
+        bytes.try_into().ok().map(u128::from_be_bytes).map(StreamId)
     }
 
-    pub(crate) fn next(self) -> Option<Id> {
-        self.0.checked_add(1).map(Id)
+    pub(crate) fn next(self) -> Option<StreamId> {
+        self.0.checked_add(1).map(StreamId)
     }
 
     pub(crate) fn ms(self) -> u64 {

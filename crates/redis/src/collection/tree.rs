@@ -94,11 +94,11 @@ impl<'a> Tree<'a> {
     }
 
     /// The number of entries before a place.
-    pub(crate) async fn rank(&mut self, place: &Gap) -> Result<u64> {
+    pub(crate) async fn rank(&mut self, gap: &Gap) -> Result<u64> {
         self.make_room().await;
         let (mut node, mut rank) = (&mut self.root, 0);
         loop {
-            let before = self.nodes.count_before(node, place).await?;
+            let before = self.nodes.count_before(node, gap).await?;
             if node.height == 0 || before == 0 {
                 return Ok(rank + before as u64);
             }
@@ -258,17 +258,17 @@ impl Nodes<'_> {
         }
     }
 
-    async fn count_before(&self, node: &Node, place: &Gap) -> Result<usize> {
+    async fn count_before(&self, node: &Node, gap: &Gap) -> Result<usize> {
         let (mut low, mut high) = (0, node.len());
         while low < high {
             let middle = low.midpoint(high);
             let own = node.order(middle).ok_or(Error::DAMAGED)?;
-            let mut ordering = place.order.map_or(Ordering::Equal, |order| own.cmp(&order));
-            if let (Ordering::Equal, Some(key)) = (ordering, &place.key) {
+            let mut ordering = gap.order.map_or(Ordering::Equal, |order| own.cmp(&order));
+            if let (Ordering::Equal, Some(key)) = (ordering, &gap.key) {
                 let entry = node.entry(middle).ok_or(Error::DAMAGED)?;
                 ordering = self.parts.read(&entry.key).await?.cmp(key);
             }
-            match (ordering, place.side) {
+            match (ordering, gap.side) {
                 (Ordering::Less, _) | (Ordering::Equal, Side::After) => low = middle + 1,
                 (Ordering::Greater, _) | (Ordering::Equal, Side::Before) => high = middle,
             }
@@ -327,7 +327,7 @@ impl Nodes<'_> {
         };
         if !whole.is_empty() {
             let mut cut = node.cut_out(whole);
-            let (part, count) = (self.parts.draw(), cut.count());
+            let (part, count) = (self.parts.next_number(), cut.count());
             self.unload(part, &mut cut);
             subtrees.push(Subtree { part, count });
         }
@@ -350,7 +350,7 @@ impl Nodes<'_> {
     fn adopt(&mut self, parent: &mut Node, at: usize, node: Node) {
         let separator = self.separator(&node);
         let child = Child {
-            part: self.parts.draw(),
+            part: self.parts.next_number(),
             count: node.count(),
             node: Some(Box::new(node)),
         };

@@ -29,7 +29,7 @@ const TRIMMED_NODE_WORK: usize = 5 * NODE_WORK;
 
 /// What trims have left to the sweep, which does it in order. It is stored as a tag and three numbers.
 #[derive(Clone, Copy)]
-enum Chore {
+enum SweepTask {
     /// Delete its nodes and texts.
     Subtree(Subtree),
     /// The same, and look each of its members up to remove it from the tree of members.
@@ -39,7 +39,7 @@ enum Chore {
     Members { from: u64, low: u64, high: u64 },
 }
 
-impl Chore {
+impl SweepTask {
     const ALL_MEMBERS: Self = Self::Members {
         from: 0,
         low: 0,
@@ -72,22 +72,23 @@ impl Chore {
 
 impl Body {
     /// The body of a head that [has it apart](has_body_apart).
-    pub(super) async fn load(tx: &Tx, id: u64) -> Result<(Kind, Self)> {
+    pub(super) async fn load(tx: &Tx, id: u64) -> Result<Self> {
         let record = Self::read(tx, id).await;
-        record.as_ref().and_then(Self::decode_apart).ok_or(Error::DAMAGED)
+        let (_, body) = record.as_ref().and_then(Self::decode_external).ok_or(Error::DAMAGED)?;
+        Ok(body)
     }
 
     async fn read(tx: &Tx, id: u64) -> Option<Bytes> {
         tx.get(&tx.name(id, &[&BODY_PART.to_be_bytes()])).await
     }
 
-    pub(crate) fn decode_apart(record: &Bytes) -> Option<(Kind, Self)> {
+    pub(crate) fn decode_external(record: &Bytes) -> Option<(Kind, Self)> {
         let mut reader = Reader::new(record);
         let kind = *Kind::ALL.get(usize::from(reader.byte()?))?;
-        let (last_trim, chores) = (reader.number()?, Node::decode(&mut reader)?);
+        let (last_trim, sweep_tasks) = (reader.number()?, Node::decode(&mut reader)?);
         let body = Self {
             last_trim,
-            chores,
+            sweep_tasks,
             ..Self::decode(&mut reader)?
         };
         Some((kind, body))
@@ -95,14 +96,14 @@ impl Body {
 }
 
 /// True for a collection whose id may have records that wait for the sweep.
-pub(crate) fn has_body_apart(head: &Head) -> bool {
+pub(crate) fn has_external_body(head: &Head) -> bool {
     head.id.is_some() && head.body.is_empty()
 }
 
 impl Collection<'_> {
     /// So many elements are as cheap to remove or copy one by one. All are, while an older member may have to read the
     /// key.
-    pub(super) fn few(&self) -> u64 {
+    pub(super) fn few_elements_max(&self) -> u64 {
         match self.kind {
             _ if !self.tx.moment().has_split_recovery => u64::MAX,
             // Each member lies in another leaf of the tree of members.
@@ -115,21 +116,21 @@ impl Collection<'_> {
     pub(super) async fn detach(&mut self, ranks: Range<u64>) -> Result<()> {
         let is_sorted_set = self.kind == Kind::SortedSet;
         let is_large_share = ranks.end - ranks.start >= self.members.len() / MEMBERS_PER_TRIMMED_MAX;
-        let mut chores = Vec::new();
+        let mut sweep_tasks = Vec::new();
         if is_sorted_set && is_large_share {
             let low = self.sequence.at(ranks.start).await?.order;
             let high = self.sequence.at(ranks.end - 1).await?.order;
-            chores.push(Chore::Members { from: 0, low, high });
+            sweep_tasks.push(SweepTask::Members { from: 0, low, high });
         }
         let elements = ranks.end - ranks.start;
         let subtrees = self.sequence.detach(ranks).await?.into_iter();
         if is_sorted_set && !is_large_share {
-            chores.extend(subtrees.map(Chore::SubtreeAndMembers));
+            sweep_tasks.extend(subtrees.map(SweepTask::SubtreeAndMembers));
         } else {
-            chores.extend(subtrees.map(Chore::Subtree));
+            sweep_tasks.extend(subtrees.map(SweepTask::Subtree));
         }
-        for chore in chores {
-            self.chores.insert(self.chores.len(), chore.entry()).await?;
+        for task in sweep_tasks {
+            self.sweep_tasks.insert(self.sweep_tasks.len(), task.entry()).await?;
         }
         let id = self.parts.id.get().expect("a detached subtree is a part");
         self.last_trim = self.parts.last.get();
@@ -138,17 +139,17 @@ impl Collection<'_> {
         Ok(())
     }
 
-    pub(super) fn store_apart(&mut self) {
+    pub(super) fn store_external_body(&mut self) {
         let mut record = vec![self.kind as u8];
         put_number(&mut record, self.last_trim);
-        self.chores.store(&mut record);
+        self.sweep_tasks.store(&mut record);
         self.store(&mut record);
         self.parts.put(BODY_PART, record.into());
     }
 
     /// True if the tree of members has entries that no command may see.
     pub(crate) fn has_trimmed_members(&self) -> bool {
-        self.chores.len() > 0 && self.kind == Kind::SortedSet && self.members.len() > self.sequence.len()
+        self.sweep_tasks.len() > 0 && self.kind == Kind::SortedSet && self.members.len() > self.sequence.len()
     }
 
     /// True for such an entry.
@@ -198,37 +199,37 @@ impl Collection<'_> {
     }
 
     /// Does the first chore, or a part of it. What is left of it stays first.
-    async fn do_chore(&mut self, work_max: usize) -> Result<()> {
-        let chore = Chore::of(&self.chores.at(0).await?).ok_or(Error::DAMAGED)?;
-        let left = match chore {
-            Chore::Subtree(subtree) => match self.delete_root(subtree).await {
+    async fn run_sweep_task(&mut self, work_max: usize) -> Result<()> {
+        let task = SweepTask::of(&self.sweep_tasks.at(0).await?).ok_or(Error::DAMAGED)?;
+        let left = match task {
+            SweepTask::Subtree(subtree) => match self.delete_root(subtree).await {
                 Some((node, entries)) => {
                     entries.iter().for_each(|entry| self.release(entry));
-                    Vec::from_iter(node.subtrees().map(Chore::Subtree))
+                    Vec::from_iter(node.subtrees().map(SweepTask::Subtree))
                 }
                 None => Vec::new(),
             },
-            Chore::SubtreeAndMembers(subtree) => match self.delete_root(subtree).await {
+            SweepTask::SubtreeAndMembers(subtree) => match self.delete_root(subtree).await {
                 Some((node, entries)) => {
                     for entry in entries {
                         self.remove_if_trimmed(&entry.key).await?;
                         self.release(&entry);
                     }
-                    Vec::from_iter(node.subtrees().map(Chore::SubtreeAndMembers))
+                    Vec::from_iter(node.subtrees().map(SweepTask::SubtreeAndMembers))
                 }
                 // Nothing names its members, and they would be visible again once the chores are done.
-                None => vec![Chore::ALL_MEMBERS],
+                None => vec![SweepTask::ALL_MEMBERS],
             },
             // The chore of an earlier trim may have removed this one's members too.
-            Chore::Members { .. } if !self.has_trimmed_members() => Vec::new(),
-            Chore::Members { from, low, high } => {
+            SweepTask::Members { .. } if !self.has_trimmed_members() => Vec::new(),
+            SweepTask::Members { from, low, high } => {
                 let next = self.remove_trimmed_from(from, low, high, work_max).await?;
-                Vec::from_iter(next.map(|from| Chore::Members { from, low, high }))
+                Vec::from_iter(next.map(|from| SweepTask::Members { from, low, high }))
             }
         };
-        self.chores.remove(0).await?;
-        for (rank, chore) in (0..).zip(left) {
-            self.chores.insert(rank, chore.entry()).await?;
+        self.sweep_tasks.remove(0).await?;
+        for (rank, task) in (0..).zip(left) {
+            self.sweep_tasks.insert(rank, task.entry()).await?;
         }
         Ok(())
     }
@@ -286,24 +287,24 @@ pub(crate) async fn sweep(tx: &Tx, trim: Trim, work_max: usize) -> bool {
     let Some(body) = Body::read(tx, trim.id).await else {
         return false;
     };
-    let swept = tx.attempt(do_chores(tx, &body, trim, work_max)).await;
+    let swept = tx.attempt(run_sweep_tasks(tx, &body, trim, work_max)).await;
     swept.inspect_err(|_| tx.note_malformed_trim()).unwrap_or(false)
 }
 
-async fn do_chores(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> Result<bool> {
-    let (kind, body) = Body::decode_apart(body).ok_or(Error::DAMAGED)?;
+async fn run_sweep_tasks(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> Result<bool> {
+    let (kind, body) = Body::decode_external(body).ok_or(Error::DAMAGED)?;
     let no_key = Bytes::new();
     let mut collection = Collection::of(tx, &no_key, kind, None, body);
     collection.parts.id.set(Some(trim.id));
-    while collection.chores.len() > 0 {
-        collection.do_chore(work_max).await?;
+    while collection.sweep_tasks.len() > 0 {
+        collection.run_sweep_task(work_max).await?;
         if tx.work_done() >= work_max {
             break;
         }
     }
-    if collection.chores.is_changed {
-        collection.store_apart();
+    if collection.sweep_tasks.is_changed {
+        collection.store_external_body();
     }
     // A later trim has left a note of its own, and one is enough.
-    Ok(collection.chores.len() > 0 && collection.last_trim == trim.number)
+    Ok(collection.sweep_tasks.len() > 0 && collection.last_trim == trim.number)
 }

@@ -12,7 +12,7 @@ pub fn are_movable(name: &str) -> bool {
 
 /// The places of the keys in a command that has as many words as its arity promises; `None` if it is malformed.
 /// `name` and `fixed` are as its row of the table has them.
-pub fn key_places(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
+pub fn key_positions(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
     let (words, mut keys) = (args.len(), fixed_keys(fixed, args.len()));
     match name {
         "xread" | "xreadgroup" => {
@@ -41,7 +41,7 @@ pub fn key_places(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec
 
 /// The key positions that the table knows, in a command of `words` arguments.
 fn fixed_keys(fixed: (i8, i8, i8), words: usize) -> Vec<usize> {
-    let [first, last, step] = <[i8; 3]>::from(fixed).map(|place| usize::from(place.unsigned_abs()));
+    let [first, last, step] = <[i8; 3]>::from(fixed).map(|position| usize::from(position.unsigned_abs()));
     if first == 0 {
         return Vec::new();
     }

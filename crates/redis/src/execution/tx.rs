@@ -20,7 +20,7 @@ pub(crate) struct Tx {
     pub commands: &'static CommandIndex,
     interpreter: Option<Rc<dyn Interpreter>>,
     /// The job is a pipeline of one command.
-    pub is_single: Cell<bool>,
+    pub is_single_command: Cell<bool>,
     caller: RefCell<Option<Caller>>,
 }
 
@@ -42,7 +42,7 @@ impl Tx {
             records,
             commands,
             interpreter,
-            is_single: Cell::new(false),
+            is_single_command: Cell::new(false),
             caller: RefCell::new(None),
         }
     }
@@ -79,7 +79,7 @@ impl Tx {
     }
 
     /// Refuses to store what some member could not read.
-    pub(crate) fn check_members(&self, what: &str) -> Result<()> {
+    pub(crate) fn check_upgraded(&self, what: &str) -> Result<()> {
         if self.moment().has_old_members {
             return Err(Error::new(format!(
                 "ERR {what} can be used once all nodes are upgraded"
@@ -90,7 +90,7 @@ impl Tx {
 
     /// False if the command is part of a pipeline, transaction or script.
     pub(crate) fn can_wait(&self) -> bool {
-        self.is_single.get() && !self.is_nested()
+        self.is_single_command.get() && !self.is_nested()
     }
 
     /// `glob::matches` with pauses.
@@ -99,7 +99,7 @@ impl Tx {
         let mut matching = Matching::default();
         loop {
             let mut steps = PAUSE_WORK * STEPS_PER_UNIT;
-            let result = matching.go_on(pattern, text, &mut steps);
+            let result = matching.advance(pattern, text, &mut steps);
             self.work(PAUSE_WORK - steps / STEPS_PER_UNIT).await;
             if let Some(is_match) = result {
                 return is_match;

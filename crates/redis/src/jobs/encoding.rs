@@ -11,10 +11,10 @@ use torc_txn::{Job, JobWriter, Language};
 
 use crate::commands::table::find;
 use crate::execution::flags::SCRIPT;
-use crate::execution::key_positions::{are_movable, key_places};
+use crate::execution::key_positions::{are_movable, key_positions};
 use crate::execution::spec::{NONE, ONE, Spec};
 use crate::jobs::language::Redis;
-use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
+use crate::limits::{PREFETCH_WORDS_MAX, WORDS_MAX};
 use crate::memcached;
 use crate::protocol::caller::Caller;
 
@@ -88,12 +88,12 @@ impl RedisJob for Job {
 
     fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self {
         let (mut commands, mut writer) = (Commands::new(self.body()), JobWriter::new(Redis::ID));
-        let mut place = 0;
+        let mut position = 0;
         while let Some(command) = commands.read() {
-            if is_wanted(place) {
+            if is_wanted(position) {
                 command.append_to(&mut writer);
             }
-            place += 1;
+            position += 1;
         }
         writer.finish().declaring(first_key)
     }
@@ -114,7 +114,7 @@ pub(crate) fn checked(job: Job) -> Option<Job> {
 }
 
 /// Reads the name of a command, and says where its keys are. Of a script's keys that is only the first.
-fn places_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
+fn key_range_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
     Some(match find(reader.slice()?) {
         Some(spec) if spec.has(SCRIPT) => {
             let mut rest = reader.clone();
@@ -134,10 +134,10 @@ fn places_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
 fn first_key(job: &Job) -> Option<&[u8]> {
     let mut reader = open(job, |_, _| {})?;
     let words = reader.number()?;
-    let place = u64::try_from(places_of(&mut reader)?.0)
+    let position = u64::try_from(key_range_of(&mut reader)?.0)
         .ok()
-        .filter(|place| (1..words).contains(place))?;
-    for _ in 1..place {
+        .filter(|position| (1..words).contains(position))?;
+    for _ in 1..position {
         reader.slice()?;
     }
     reader.slice()
@@ -147,17 +147,17 @@ fn first_key(job: &Job) -> Option<&[u8]> {
 pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     let (mut keys, mut last) = (Vec::new(), None);
     let mut read_all = || {
-        let (mut reader, mut words_left) = (open(job, |_, _| {})?, LOOKED_AT_WORDS_MAX);
+        let (mut reader, mut words_left) = (open(job, |_, _| {})?, PREFETCH_WORDS_MAX);
         loop {
             let words = count(&mut reader).filter(|words| *words > 0)? as i64;
-            let places = places_of(&mut reader)?;
-            let (first, end, step) = (i64::from(places.0), i64::from(places.1), i64::from(places.2));
+            let positions = key_range_of(&mut reader)?;
+            let (first, end, step) = (i64::from(positions.0), i64::from(positions.1), i64::from(positions.2));
             let end = if end < 0 { words + end } else { end };
             words_left = words_left.checked_sub(1)?;
-            for place in 1..words {
+            for position in 1..words {
                 let word = reader.slice()?;
                 words_left = words_left.checked_sub(1)?;
-                let is_key = (first..=end).contains(&place) && (step == 1 || (place - first) % step.max(1) == 0);
+                let is_key = (first..=end).contains(&position) && (step == 1 || (position - first) % step.max(1) == 0);
                 if is_key && last.replace(word).is_some_and(|before| before != word) {
                     keys.push(word);
                 }
@@ -246,8 +246,8 @@ impl<'a> Commands<'a> {
         } else if spec.name.starts_with("torc.mc") {
             keys.extend(memcached::keys_in(words[1]));
         } else {
-            let places = key_places(spec.name, spec.keys, words).unwrap_or_default();
-            keys.extend(places.into_iter().filter_map(|place| words.get(place)));
+            let positions = key_positions(spec.name, spec.keys, words).unwrap_or_default();
+            keys.extend(positions.into_iter().filter_map(|position| words.get(position)));
         }
     }
 }
@@ -330,12 +330,12 @@ impl JobBuilder {
     ) {
         let words = words.into_iter();
         put_number(self.writer.out(), words.len() as u64);
-        for (place, word) in words.enumerate() {
-            if place == 0 && find(word.as_ref()).is_some_and(Spec::may_write) {
+        for (position, word) in words.enumerate() {
+            if position == 0 && find(word.as_ref()).is_some_and(Spec::may_write) {
                 self.writer.set_may_write();
             }
             match caller {
-                Some(caller) if place == 0 => put_bytes(self.writer.out(), &caller.sign(word.as_ref())),
+                Some(caller) if position == 0 => put_bytes(self.writer.out(), &caller.sign(word.as_ref())),
                 _ => put_bytes(self.writer.out(), word.as_ref()),
             }
         }

@@ -128,7 +128,8 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
             };
             (replies.iter()).try_for_each(|reply| answer(tx, &mut encoder, reply, 0))?;
         } else {
-            tx.is_single.set(is_first && may_gather && commands.peek().is_none());
+            tx.is_single_command
+                .set(is_first && may_gather && commands.peek().is_none());
             tx.begin(&mut words);
             answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 0)?;
         }

@@ -57,7 +57,7 @@ pub(super) struct Store<'a> {
 
 /// Why nothing was written.
 #[derive(Clone, Copy)]
-pub(super) enum Unmet {
+pub(super) enum NotWritten {
     NotStored,
     Exists,
     NotFound,
@@ -180,11 +180,11 @@ impl Item {
 }
 
 impl Store<'_> {
-    pub(super) async fn run(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, Unmet>> {
+    pub(super) async fn run(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, NotWritten>> {
         let is_blind = self.mode == Mode::Set && self.compare.is_none();
         let old = match if is_blind { None } else { tx.head(key).await? } {
             Some(head) if head.kind != Kind::String => {
-                return Ok(Err(self.compare.map_or(Unmet::NotStored, |_| Unmet::Exists)));
+                return Ok(Err(self.compare.map_or(NotWritten::NotStored, |_| NotWritten::Exists)));
             }
             head => head.map(Item::of),
         };
@@ -192,11 +192,11 @@ impl Store<'_> {
         item.flags = self.flags;
         let is_addition = matches!(self.mode, Mode::Append | Mode::Prepend);
         match (old, self.compare, self.mode) {
-            (Some(_), _, Mode::Add) => return Ok(Err(Unmet::NotStored)),
+            (Some(_), _, Mode::Add) => return Ok(Err(NotWritten::NotStored)),
             (Some(old), Some(compare), _) if compare < old.cas() && self.may_be_stale && !is_addition => {
                 (item.is_stale, item.is_claimed, item.head.expiry) = (true, old.is_claimed, old.head.expiry);
             }
-            (Some(old), Some(compare), _) if compare != old.cas() => return Ok(Err(Unmet::Exists)),
+            (Some(old), Some(compare), _) if compare != old.cas() => return Ok(Err(NotWritten::Exists)),
             (Some(old), _, Mode::Append | Mode::Prepend) => {
                 let (front, back) = if self.mode == Mode::Append {
                     (&old.head.body, self.data)
@@ -211,9 +211,9 @@ impl Store<'_> {
                 };
                 item.head.body = body;
             }
-            (None, Some(_), Mode::Set | Mode::Replace) => return Ok(Err(Unmet::NotFound)),
+            (None, Some(_), Mode::Set | Mode::Replace) => return Ok(Err(NotWritten::NotFound)),
             (None, _, Mode::Append | Mode::Prepend) if let Some(time) = self.time_if_absent => item.set_time(tx, time),
-            (None, _, Mode::Replace | Mode::Append | Mode::Prepend) => return Ok(Err(Unmet::NotStored)),
+            (None, _, Mode::Replace | Mode::Append | Mode::Prepend) => return Ok(Err(NotWritten::NotStored)),
             (_, _, Mode::Set | Mode::Add | Mode::Replace) => {}
         }
         item.write(tx, key, self.chosen_cas).await?;

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
 use crate::execution::tx::Tx;
-use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten, Store};
 use crate::memcached::{Answer, BAD_LINE, number};
 use crate::protocol::error::{Error, Result};
 
@@ -41,9 +41,9 @@ pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer
         Ok(Some(item)) if verb == b'a' && request.has(b'v') => request.answer_value(tx, &item, "", answer),
         Ok(_) if request.has(b'q') => {}
         Ok(item) => request.answer(tx, "HD", item.as_ref(), "", answer),
-        Err(Unmet::NotStored) => request.answer(tx, "NS", None, "", answer),
-        Err(Unmet::Exists) => request.answer(tx, "EX", None, "", answer),
-        Err(Unmet::NotFound) => request.answer(tx, "NF", None, "", answer),
+        Err(NotWritten::NotStored) => request.answer(tx, "NS", None, "", answer),
+        Err(NotWritten::Exists) => request.answer(tx, "EX", None, "", answer),
+        Err(NotWritten::NotFound) => request.answer(tx, "NF", None, "", answer),
     }
     Ok(())
 }
@@ -110,11 +110,11 @@ impl<'a> Request<'a> {
     }
 
     /// The item, unless it has another CAS value than the client's.
-    async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, Unmet>> {
+    async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, NotWritten>> {
         let compare: Option<u64> = self.number(b'C')?;
         Ok(match Item::read(tx, &self.key).await? {
-            Some(item) if compare.is_some_and(|compare| compare != item.cas()) => Err(Unmet::Exists),
-            item => item.ok_or(Unmet::NotFound),
+            Some(item) if compare.is_some_and(|compare| compare != item.cas()) => Err(NotWritten::Exists),
+            item => item.ok_or(NotWritten::NotFound),
         })
     }
 }
@@ -170,7 +170,7 @@ async fn describe(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result
     Ok(())
 }
 
-async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, Unmet>> {
+async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, NotWritten>> {
     let mode = match &request.word(b'M').unwrap_or(b"S").to_ascii_uppercase()[..] {
         b"S" => Mode::Set,
         b"E" => Mode::Add,
@@ -192,10 +192,10 @@ async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result
     store.run(tx, &request.key).await
 }
 
-async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), Unmet>> {
+async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), NotWritten>> {
     let mut item = match request.compared(tx).await? {
         Ok(item) => item,
-        Err(unmet) => return Ok(Err(unmet)),
+        Err(reason) => return Ok(Err(reason)),
     };
     if request.has(b'x') {
         (item.head.body, item.flags) = (Bytes::new(), 0);
@@ -212,7 +212,7 @@ async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<()
     Ok(Ok(()))
 }
 
-async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Item, Unmet>> {
+async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Item, NotWritten>> {
     let is_up = match request.word(b'M').unwrap_or(b"+") {
         b"I" | b"i" | b"+" => true,
         b"D" | b"d" | b"-" => false,
@@ -231,8 +231,8 @@ async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Ite
     }
     let mut item = match (request.compared(tx).await?, request.number(b'N')?) {
         (Ok(mut item), _) => item.count(is_up, step).map(|()| item)?,
-        (Err(Unmet::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,
-        (Err(unmet), _) => return Ok(Err(unmet)),
+        (Err(NotWritten::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,
+        (Err(reason), _) => return Ok(Err(reason)),
     };
     request.number(b'T')?.inspect(|time| item.set_time(tx, *time));
     item.write(tx, &request.key, request.number(b'E')?).await?;

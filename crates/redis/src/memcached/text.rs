@@ -5,7 +5,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 
 use crate::execution::tx::Tx;
-use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten, Store};
 use crate::memcached::{Answer, BAD_LINE, UNKNOWN, number};
 use crate::protocol::error::{Error, Result};
 
@@ -125,9 +125,9 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             answer.sets += 1;
             match store.run(tx, checked(key)?).await? {
                 Ok(_) => "STORED",
-                Err(Unmet::NotStored) => "NOT_STORED",
-                Err(Unmet::Exists) => "EXISTS",
-                Err(Unmet::NotFound) => "NOT_FOUND",
+                Err(NotWritten::NotStored) => "NOT_STORED",
+                Err(NotWritten::Exists) => "EXISTS",
+                Err(NotWritten::NotFound) => "NOT_FOUND",
             }
             .to_owned()
         }

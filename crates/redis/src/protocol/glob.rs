@@ -8,7 +8,7 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
 
 /// The same within so many steps, which it counts off. `None` if they were not enough.
 pub fn matches_within(pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
-    Matching::default().go_on(pattern, text, steps)
+    Matching::default().advance(pattern, text, steps)
 }
 
 /// The most steps that a text of so many bytes takes. What stands between two stars is tried at every byte.
@@ -23,13 +23,20 @@ pub fn steps_max(pattern: &[u8], text_bytes: usize) -> usize {
 pub(crate) struct Matching {
     at: usize,
     read: usize,
-    /// Where to go on after a mismatch: the pattern after the last star, and the text that the star has swallowed.
-    star: Option<(usize, usize)>,
+    last_star: Option<Star>,
+}
+
+/// Where matching resumes after a mismatch.
+struct Star {
+    /// The position in the pattern just after the star.
+    after: usize,
+    /// The end of the text that the star has swallowed so far.
+    swallowed: usize,
 }
 
 impl Matching {
     /// Looks at about `steps` bytes of the pattern, and counts them off. `None` if they were not enough.
-    pub(crate) fn go_on(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
+    pub(crate) fn advance(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
         while *steps > 0 {
             *steps -= 1;
             if pattern.get(self.at) == Some(&b'*') {
@@ -39,7 +46,10 @@ impl Matching {
                 if rest.len() < unread && !rest.contains(&b'*') {
                     self.read = text.len() - rest.len();
                 }
-                self.star = Some((self.at, self.read));
+                self.last_star = Some(Star {
+                    after: self.at,
+                    swallowed: self.read,
+                });
                 continue;
             }
             let (is_match, next) = match text.get(self.read) {
@@ -51,7 +61,7 @@ impl Matching {
                 (self.at, self.read) = (next, self.read + 1);
                 continue;
             }
-            let Some((after, swallowed)) = &mut self.star else {
+            let Some(Star { after, swallowed }) = &mut self.last_star else {
                 return Some(false);
             };
             *swallowed += 1;

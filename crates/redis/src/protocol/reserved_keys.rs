@@ -2,4 +2,4 @@
 
 /// An import builds a key of several pieces under a staging name with this prefix. Exports, keyspace notifications and
 /// the sweep of expired fields leave such keys out.
-pub(crate) const UNFINISHED: &[u8] = b"\xfftorc-import:";
+pub(crate) const STAGING_PREFIX: &[u8] = b"\xfftorc-import:";

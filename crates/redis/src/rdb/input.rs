@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Read};
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::rdb::Damage;
 
 /// Memory for a longer string is taken as it arrives.
@@ -80,8 +80,8 @@ impl<R: Read> Input<R> {
     }
 
     /// An id as two lengths.
-    pub(super) fn id(&mut self) -> Result<Id, Damage> {
-        Ok(Id::new(self.length()?, self.length()?))
+    pub(super) fn id(&mut self) -> Result<StreamId, Damage> {
+        Ok(StreamId::new(self.length()?, self.length()?))
     }
 
     pub(super) fn skip_lengths(&mut self, count: usize) -> Result<(), Damage> {

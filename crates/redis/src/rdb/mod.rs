@@ -64,11 +64,11 @@ impl From<Damage> for Error {
 
 /// The part of a payload before its version, and that version.
 fn open(payload: &[u8]) -> Result<Input<&[u8]>, Error> {
-    const UNSOUND: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
-    let (covered, checksum) = payload.split_last_chunk().ok_or(UNSOUND)?;
-    let (body, version) = covered.split_last_chunk().ok_or(UNSOUND)?;
+    const BAD_PAYLOAD: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
+    let (covered, checksum) = payload.split_last_chunk().ok_or(BAD_PAYLOAD)?;
+    let (body, version) = covered.split_last_chunk().ok_or(BAD_PAYLOAD)?;
     if crc_fast::checksum(Crc64Redis, covered) != u64::from_le_bytes(*checksum) {
-        return Err(UNSOUND);
+        return Err(BAD_PAYLOAD);
     }
     let mut input = Input::new(body, HELD_BYTES_MAX as u64);
     input.unpacked_bytes_left = HELD_BYTES_MAX as u64;

@@ -8,7 +8,7 @@ use torc_txn::Kind;
 use torc_txn::codec::Reader;
 
 use crate::backup::element::Element;
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::protocol::error::{Error, Result};
 use crate::rdb::LIBRARY;
 use crate::rdb::lists::{DISPUTED_LENGTHS, Listpack};
@@ -26,11 +26,20 @@ struct Output(Vec<u8>);
 
 /// The rows of one consumer group.
 #[derive(Default)]
-struct Members<'a> {
-    /// When each was delivered, and how often.
-    pending: BTreeMap<Id, (u64, u64)>,
-    /// When each was seen, and its pending entries.
-    consumers: BTreeMap<&'a Bytes, (u64, Vec<Id>)>,
+struct GroupState<'a> {
+    pending: BTreeMap<StreamId, Delivery>,
+    consumers: BTreeMap<&'a Bytes, ConsumerState>,
+}
+
+struct Delivery {
+    last_ms: u64,
+    count: u64,
+}
+
+#[derive(Default)]
+struct ConsumerState {
+    seen_ms: u64,
+    pending: Vec<StreamId>,
 }
 
 /// The payload of a key with these elements.
@@ -92,8 +101,8 @@ pub(crate) fn dump_libraries<'a>(texts: impl Iterator<Item = &'a Bytes>) -> Byte
 
 impl Output {
     fn stream(&mut self, elements: &[Element]) -> Result<()> {
-        let (mut entries, mut groups, mut members) = (Vec::new(), Vec::new(), BTreeMap::<&Bytes, Members>::new());
-        let (mut last_id, mut history) = (Id(0), None);
+        let (mut entries, mut groups, mut states) = (Vec::new(), Vec::new(), BTreeMap::<&Bytes, GroupState>::new());
+        let (mut last_id, mut history) = (StreamId(0), None);
         for element in elements {
             match element {
                 Element::Entry(id, fields) => entries.push((*id, fields)),
@@ -107,7 +116,13 @@ impl Output {
                 Element::Consumer {
                     group, name, seen_ms, ..
                 } => {
-                    members.entry(group).or_default().consumers.entry(name).or_default().0 = *seen_ms;
+                    states
+                        .entry(group)
+                        .or_default()
+                        .consumers
+                        .entry(name)
+                        .or_default()
+                        .seen_ms = *seen_ms;
                 }
                 Element::Pending {
                     group,
@@ -116,9 +131,15 @@ impl Output {
                     delivered_ms,
                     deliveries,
                 } => {
-                    let members = members.entry(group).or_default();
-                    members.pending.insert(*id, (*delivered_ms, *deliveries));
-                    members.consumers.entry(consumer).or_default().1.push(*id);
+                    let state = states.entry(group).or_default();
+                    state.pending.insert(
+                        *id,
+                        Delivery {
+                            last_ms: *delivered_ms,
+                            count: *deliveries,
+                        },
+                    );
+                    state.consumers.entry(consumer).or_default().pending.push(*id);
                 }
                 _ => unreachable!("a stream has no other elements"),
             }
@@ -128,9 +149,13 @@ impl Output {
             self.string(&entries[0].0.to_bytes());
             self.string(&node(entries)?);
         }
-        let (added, deleted_max) = history.unwrap_or((entries.len() as u64, Id(0)));
+        let (added, deleted_max) = history.unwrap_or((entries.len() as u64, StreamId(0)));
         self.length(entries.len() as u64);
-        for id in [last_id, entries.first().map_or(Id(0), |first| first.0), deleted_max] {
+        for id in [
+            last_id,
+            entries.first().map_or(StreamId(0), |first| first.0),
+            deleted_max,
+        ] {
             self.id(id);
         }
         self.length(added);
@@ -139,20 +164,20 @@ impl Output {
             self.string(name);
             self.id(last);
             self.length(entries_read.map_or(u64::MAX, |count| count.min(added)));
-            self.members(&members.remove(name).unwrap_or_default());
+            self.group_state(&states.remove(name).unwrap_or_default());
         }
         Ok(())
     }
 
-    fn members(&mut self, members: &Members) {
-        self.length(members.pending.len() as u64);
-        for (id, (delivered_ms, deliveries)) in &members.pending {
+    fn group_state(&mut self, state: &GroupState) {
+        self.length(state.pending.len() as u64);
+        for (id, delivery) in &state.pending {
             self.0.extend(id.0.to_be_bytes());
-            self.time(*delivered_ms);
-            self.length(*deliveries);
+            self.time(delivery.last_ms);
+            self.length(delivery.count);
         }
-        self.length(members.consumers.len() as u64);
-        for (name, (seen_ms, ids)) in &members.consumers {
+        self.length(state.consumers.len() as u64);
+        for (name, ConsumerState { seen_ms, pending: ids }) in &state.consumers {
             self.string(name);
             self.time(*seen_ms);
             self.length(ids.len() as u64);
@@ -174,7 +199,7 @@ impl Output {
         self.0.extend_from_slice(bytes);
     }
 
-    fn id(&mut self, id: Id) {
+    fn id(&mut self, id: StreamId) {
         self.length(id.ms());
         self.length(id.sequence());
     }
@@ -191,7 +216,7 @@ impl Output {
 }
 
 /// The listpack of some entries of a stream, as [`super::streams`] draws it.
-fn node(entries: &[(Id, &Bytes)]) -> Result<Vec<u8>> {
+fn node(entries: &[(StreamId, &Bytes)]) -> Result<Vec<u8>> {
     fn words(fields: &Bytes) -> Vec<&[u8]> {
         let mut reader = Reader::new(fields);
         std::iter::from_fn(|| reader.slice()).collect()

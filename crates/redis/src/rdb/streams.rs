@@ -12,7 +12,7 @@ use bytes::Bytes;
 use torc_txn::codec::put_bytes;
 
 use crate::backup::element::Element;
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::rdb::Damage;
 use crate::rdb::input::Input;
 use crate::rdb::lists::{Items, Layout};
@@ -53,7 +53,7 @@ pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read
 fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
     let (first, whole) = (input.string()?, input.string()?);
     let damaged = || input.damage("the node of a stream that ends there is damaged");
-    let (first, mut items) = Id::from_bytes(&first)
+    let (first, mut items) = StreamId::from_bytes(&first)
         .zip(Items::new(Layout::Listpack, &whole))
         .ok_or_else(damaged)?;
     let names = names(&mut items).ok_or_else(damaged)?;
@@ -74,9 +74,9 @@ fn names<'a>(items: &mut Items<'a>) -> Option<(Items<'a>, i64)> {
     (items.integer()? == 0).then_some((names, count))
 }
 
-fn entry(items: &mut Items, first: Id, (names, count): &(Items, i64)) -> Option<(i64, Element)> {
+fn entry(items: &mut Items, first: StreamId, (names, count): &(Items, i64)) -> Option<(i64, Element)> {
     let (flags, ms) = (items.integer()?, first.ms().wrapping_add_signed(items.integer()?));
-    let id = Id::new(ms, first.sequence().wrapping_add_signed(items.integer()?));
+    let id = StreamId::new(ms, first.sequence().wrapping_add_signed(items.integer()?));
     let (mut names, mut fields) = ((flags & SAME_NAMES != 0).then(|| names.clone()), Vec::new());
     for _ in 0..if names.is_some() { *count } else { items.integer()? } {
         let name = names.as_mut().map_or_else(|| items.text(), Items::text)?;
@@ -112,7 +112,7 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
             let known = pending
                 .remove(&id)
                 .ok_or_else(|| input.damage("a consumer has an entry that is not pending"));
-            let (id, (delivered_ms, deliveries)) = (Id(u128::from_be_bytes(id)), known?);
+            let (id, (delivered_ms, deliveries)) = (StreamId(u128::from_be_bytes(id)), known?);
             take(Element::Pending {
                 group: group.clone(),
                 consumer: consumer.clone(),

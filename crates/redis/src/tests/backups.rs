@@ -150,7 +150,7 @@ fn a_field_that_is_too_large_for_an_import_is_not_stored() {
 
 proptest! {
     #[test]
-    fn a_forged_piece_is_refused_or_makes_a_sound_key(
+    fn a_forged_piece_is_refused_or_makes_a_valid_key(
         kind in 0..6_usize,
         expires_ms in prop_oneof![0..1_u64, any::<u64>()],
         words in vec(prop_oneof![vec(0..2_u8, 0..4), vec(254..=255_u8, 8), vec(0..2_u8, 16)], 0..6),

@@ -10,7 +10,7 @@ use torc_txn::codec::Reader;
 use torc_txn::{Head, Kind};
 
 use crate::collection::node::Node;
-use crate::collection::trims::{BODY_PART, has_body_apart};
+use crate::collection::trims::{BODY_PART, has_external_body};
 use crate::collection::{Body, Text};
 use crate::memory::Memory;
 use crate::protocol::reply::Reply;
@@ -106,13 +106,13 @@ impl Bucket {
         let mut named = BTreeSet::new();
         let body = match &head {
             None => Body::default(),
-            Some(head) if has_body_apart(head) => {
+            Some(head) if has_external_body(head) => {
                 named.insert(BODY_PART);
-                Body::decode_apart(parts[&BODY_PART]).unwrap().1
+                Body::decode_external(parts[&BODY_PART]).unwrap().1
             }
             Some(head) => Body::decode(&mut Reader::new(&head.body)).unwrap(),
         };
-        assert_eq!(body.chores.len(), 0);
+        assert_eq!(body.sweep_tasks.len(), 0);
         if head.is_some_and(|head| head.kind == Kind::SortedSet) {
             assert_eq!(body.members.count(), body.sequence.count());
         }
@@ -383,17 +383,17 @@ proptest! {
             bucket.run("zremrangebyrank k 2 7");
             bucket.run("zremrangebyrank k 9 18");
         }
-        let sound = bucket.memory.records.clone();
-        let names: Vec<&Bytes> = sound.keys().filter(|name| !bucket.others.contains(*name)).collect();
+        let intact = bucket.memory.records.clone();
+        let names: Vec<&Bytes> = intact.keys().filter(|name| !bucket.others.contains(*name)).collect();
         for (which, at, byte) in damages {
             let name = names[which % names.len()];
-            let mut record = sound[name].to_vec();
+            let mut record = intact[name].to_vec();
             match byte % 4 {
                 0 => record.truncate(at % record.len()),
-                1 => record = sound[names[at % names.len()]].to_vec(),
-                _ => record[at % sound[name].len()] ^= 1 << (byte >> 5),
+                1 => record = intact[names[at % names.len()]].to_vec(),
+                _ => record[at % intact[name].len()] ^= 1 << (byte >> 5),
             }
-            bucket.memory.records = sound.clone();
+            bucket.memory.records = intact.clone();
             bucket.memory.records.insert(name.clone(), record.into());
             bucket.memory.change_leader();
             for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9"] {

@@ -7,7 +7,7 @@ use crate::library::native::{Functions, one};
 use crate::vm::call::{Call, Results};
 use crate::vm::thread::Thread;
 use crate::vm::value::{Code, Function, Value};
-use crate::vm::{Need, Result, Resume};
+use crate::vm::{Result, Resume, Suspension};
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("create", |call| one(create(call)?)),
@@ -48,6 +48,6 @@ fn suspend(call: &Call) -> Results {
         return Err(call.vm.error("attempt to yield across metamethod/C-call boundary"));
     }
     call.vm
-        .suspend(Need::Yield(call.arguments.to_vec()))
+        .suspend(Suspension::Yield(call.arguments.to_vec()))
         .map(Resume::into_values)
 }

@@ -84,16 +84,16 @@ fn split_fraction(call: &Call) -> Results {
 fn seed(call: &Call) -> Results {
     call.vm
         .context
-        .chance
+        .random_state
         .set(u64::from(call.integer(1)? as u32) << 16 | 0x330E);
     none()
 }
 
 fn random(call: &Call) -> Results {
     const HIGHEST: u64 = (1 << 31) - 1;
-    let chance = &call.vm.context.chance;
-    chance.set(chance.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) % (1 << 48));
-    let fraction = ((chance.get() >> 17) % HIGHEST) as f64 / HIGHEST as f64;
+    let random_state = &call.vm.context.random_state;
+    random_state.set(random_state.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) % (1 << 48));
+    let fraction = ((random_state.get() >> 17) % HIGHEST) as f64 / HIGHEST as f64;
     let (low, high) = match call.count() {
         0 => return one(fraction),
         1 => (1, call.integer(1)?),

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_redis::{Need as Needed, Reply};
+use torc_redis::{Need, Reply};
 
 use crate::library::buffer::PIECE_BYTES;
 use crate::library::native::{self, Functions, none, one};
@@ -12,7 +12,7 @@ use crate::metering::meter::{self, Held};
 use crate::vm::call::{Call, Results};
 use crate::vm::table::Table;
 use crate::vm::value::{Function, Value};
-use crate::vm::{Fault, Need, Result, Resume};
+use crate::vm::{Fault, Result, Resume, Suspension};
 use crate::{number, replies};
 
 pub(crate) const FUNCTIONS: Functions = &[
@@ -83,7 +83,7 @@ fn command(call: &Call) -> Result<Reply> {
         });
         call.vm.tick()?;
     }
-    match call.vm.suspend(Need::Command(words))? {
+    match call.vm.suspend(Suspension::Command(words))? {
         Resume::Reply(reply) => Ok(reply),
         Resume::Nothing | Resume::Values(_) | Resume::Stop => unreachable!("a job answers a command with a reply"),
     }
@@ -151,11 +151,11 @@ fn is_allowed(call: &Call) -> Results {
         return one(true);
     };
     one(match spec.need {
-        Needed::Key | Needed::Read => true,
-        Needed::Write => caller.may_write(),
+        Need::Key | Need::Read => true,
+        Need::Write => caller.may_write(),
         // No script can call such a command.
-        Needed::Manage => false,
-        Needed::Channel => caller.may_publish(&call.text(2)?),
+        Need::Manage => false,
+        Need::Channel => caller.may_publish(&call.text(2)?),
     })
 }
 

@@ -71,27 +71,27 @@ fn highest_key(call: &Call) -> Results {
 fn insert(call: &Call) -> Results {
     let table = call.table(1)?;
     let end = table.border() as i64 + 1;
-    let place = match call.count() {
+    let index = match call.count() {
         2 => end,
         3 => call.integer(2)?,
         _ => return Err(call.error("wrong number of arguments to 'insert'")),
     };
-    for position in (place..end).rev() {
+    for position in (index..end).rev() {
         call.vm.raw_set(table, (position + 1).into(), table.at(position))?;
     }
-    call.vm.raw_set(table, place.into(), call.value(call.count()).clone())?;
+    call.vm.raw_set(table, index.into(), call.value(call.count()).clone())?;
     none()
 }
 
 fn remove(call: &Call) -> Results {
     let table = call.table(1)?;
     let last = table.border() as i64;
-    let place = call.integer_or(2, last)?;
-    if !(1..=last).contains(&place) {
+    let index = call.integer_or(2, last)?;
+    if !(1..=last).contains(&index) {
         return none();
     }
-    let removed = table.at(place);
-    for position in place..=last {
+    let removed = table.at(index);
+    for position in index..=last {
         call.vm.raw_set(table, position.into(), table.at(position + 1))?;
     }
     one(removed)

@@ -31,7 +31,7 @@ pub(crate) fn new_id() -> u64 {
 }
 
 /// Runs `action` with ids that follow `last_id`. Each script counts its own, so it learns nothing about other scripts.
-pub(crate) fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
+pub(crate) fn with_ids_after<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
     let outer = LAST_ID.replace(*last_id);
     let result = action();
     *last_id = LAST_ID.replace(outer);
@@ -89,9 +89,9 @@ pub(crate) trait Holder {
 
 /// The objects of one script that may lie on a cycle.
 #[derive(Default)]
-pub(crate) struct Suspects(RefCell<Vec<Weak<dyn Holder>>>);
+pub(crate) struct CycleCandidates(RefCell<Vec<Weak<dyn Holder>>>);
 
-impl Suspects {
+impl CycleCandidates {
     pub(crate) fn add<T: Holder + 'static>(&self, holder: &Rc<T>) {
         let mut list = self.0.borrow_mut();
         if list.len() == list.capacity() {

@@ -3,12 +3,12 @@
 use crate::syntax::lexer::Token;
 use crate::syntax::parser::Parser;
 use crate::vm::Result;
-use crate::vm::syntax_tree::{Arithmetic, Comparison, Expression, Id};
+use crate::vm::syntax_tree::{Arithmetic, Comparison, Expression, ExpressionId};
 use crate::vm::value::Value;
 
 const UNARY_PRIORITY: u8 = 7;
 
-type Join = fn(Id, Id) -> Expression;
+type Join = fn(ExpressionId, ExpressionId) -> Expression;
 
 /// The priority of a binary operator, and its node.
 fn binary(symbol: &str) -> Option<(u8, Join)> {
@@ -33,12 +33,12 @@ fn binary(symbol: &str) -> Option<(u8, Join)> {
 }
 
 impl Parser<'_> {
-    pub(crate) fn expression(&mut self) -> Result<Id> {
+    pub(crate) fn expression(&mut self) -> Result<ExpressionId> {
         self.above(0)
     }
 
     /// An expression whose operators have a priority above `floor`.
-    fn above(&mut self, floor: u8) -> Result<Id> {
+    fn above(&mut self, floor: u8) -> Result<ExpressionId> {
         self.nested(|parser| {
             let mut left = parser.operand()?;
             while let Some((priority, join)) = binary(parser.lexer.fixed()).filter(|(priority, _)| *priority > floor) {
@@ -51,7 +51,7 @@ impl Parser<'_> {
         })
     }
 
-    fn operand(&mut self) -> Result<Id> {
+    fn operand(&mut self) -> Result<ExpressionId> {
         let expression = match self.lexer.token.clone() {
             Token::Number(number) => Expression::Constant(number.into()),
             Token::Text(text) => Expression::Constant(text.into()),
@@ -76,14 +76,14 @@ impl Parser<'_> {
         Ok(self.add(expression))
     }
 
-    fn unary(&mut self, node: fn(Id) -> Expression) -> Result<Id> {
+    fn unary(&mut self, node: fn(ExpressionId) -> Expression) -> Result<ExpressionId> {
         self.lexer.advance()?;
         let operand = self.above(UNARY_PRIORITY)?;
         Ok(self.add(node(operand)))
     }
 
     /// A name or parentheses, followed by any number of indexes and calls.
-    pub(crate) fn suffixed(&mut self) -> Result<Id> {
+    pub(crate) fn suffixed(&mut self) -> Result<ExpressionId> {
         let mut id = match self.lexer.token {
             Token::Name(_) => self.variable()?,
             Token::Fixed("(") => self.between("(", ")").map(|inner| self.add(Expression::First(inner)))?,
@@ -108,17 +108,17 @@ impl Parser<'_> {
     }
 
     /// Reads a name as a key of `object`.
-    pub(crate) fn field(&mut self, object: Id) -> Result<Id> {
+    pub(crate) fn field(&mut self, object: ExpressionId) -> Result<ExpressionId> {
         let key = self.name_as_key()?;
         Ok(self.add(Expression::Index(object, key)))
     }
 
-    fn name_as_key(&mut self) -> Result<Id> {
+    fn name_as_key(&mut self) -> Result<ExpressionId> {
         let name = self.name()?;
         Ok(self.add(Expression::Constant(name.into())))
     }
 
-    fn between(&mut self, opener: &str, closer: &str) -> Result<Id> {
+    fn between(&mut self, opener: &str, closer: &str) -> Result<ExpressionId> {
         let line = self.lexer.line;
         self.expect(opener)?;
         let inner = self.expression()?;
@@ -126,7 +126,7 @@ impl Parser<'_> {
         Ok(inner)
     }
 
-    fn arguments(&mut self) -> Result<Box<[Id]>> {
+    fn arguments(&mut self) -> Result<Box<[ExpressionId]>> {
         let line = self.lexer.line;
         match self.lexer.token {
             Token::Fixed("{") | Token::Text(_) => Ok([self.operand()?].into()),
@@ -147,7 +147,7 @@ impl Parser<'_> {
         }
     }
 
-    fn constructor(&mut self) -> Result<Id> {
+    fn constructor(&mut self) -> Result<ExpressionId> {
         let (line, mut fields) = (self.lexer.line, Vec::new());
         self.expect("{")?;
         while self.lexer.fixed() != "}" {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::limits::{LOCALS_MAX, SYNTAX_DEPTH_MAX, UPVALUES_MAX};
 use crate::metering::meter::{self, Held};
 use crate::syntax::lexer::{END, Lexer, Token};
-use crate::vm::syntax_tree::{Body, Chunk, Expression, Id, Variable};
+use crate::vm::syntax_tree::{Body, Chunk, Expression, ExpressionId, Variable};
 use crate::vm::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
@@ -107,12 +107,14 @@ impl Parser<'_> {
         parsed
     }
 
-    pub(crate) fn add(&mut self, expression: Expression) -> Id {
+    pub(crate) fn add(&mut self, expression: Expression) -> ExpressionId {
         self.add_on(self.lexer.last_line, expression)
     }
 
-    pub(crate) fn add_on(&mut self, line: u32, expression: Expression) -> Id {
-        self.chunk.held.add(size_of::<(Expression, u32, Option<Id>)>());
+    pub(crate) fn add_on(&mut self, line: u32, expression: Expression) -> ExpressionId {
+        self.chunk
+            .held
+            .add(size_of::<(Expression, u32, Option<ExpressionId>)>());
         self.chunk.expressions.push((expression, line));
         self.chunk.expressions.len() - 1
     }
@@ -136,7 +138,7 @@ impl Parser<'_> {
     }
 
     /// Reads a name, and finds out which variable it means.
-    pub(crate) fn variable(&mut self) -> Result<Id> {
+    pub(crate) fn variable(&mut self) -> Result<ExpressionId> {
         let name = self.name()?;
         let owner = self.scopes.iter().enumerate().rev().find_map(|(level, scope)| {
             meter::work(1 + (scope.locals.len() + scope.body.captures.len()) / 4);
@@ -163,7 +165,7 @@ impl Parser<'_> {
     }
 
     /// A function from its parameters on. `names` is `self` or nothing.
-    pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<Id> {
+    pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<ExpressionId> {
         let mut body = Body::default();
         self.expect("(")?;
         let mut is_more = self.lexer.fixed() != ")";

@@ -3,11 +3,17 @@
 use crate::syntax::lexer::END;
 use crate::syntax::parser::Parser;
 use crate::vm::Result;
-use crate::vm::syntax_tree::{Block, Expression, Id, Statement};
+use crate::vm::syntax_tree::{BlockId, Expression, ExpressionId, Statement};
 use crate::vm::value::Text;
 
+struct LoopBlock {
+    /// The slot of the loop's first variable.
+    slot: usize,
+    block: BlockId,
+}
+
 impl Parser<'_> {
-    pub(crate) fn block(&mut self) -> Result<Block> {
+    pub(crate) fn block(&mut self) -> Result<BlockId> {
         self.scoped(Self::statements)
     }
 
@@ -19,7 +25,7 @@ impl Parser<'_> {
         Ok(parsed)
     }
 
-    fn statements(&mut self) -> Result<Block> {
+    fn statements(&mut self) -> Result<BlockId> {
         let mut statements = Vec::new();
         while !self.is_at_end_of_block() && !matches!(statements.last(), Some(Statement::Return(_) | Statement::Break))
         {
@@ -46,7 +52,7 @@ impl Parser<'_> {
         self.lexer.advance()?;
         let statement = match keyword {
             "if" => self.branches()?,
-            "while" => Statement::While(self.expression()?, self.loop_block(&[])?.1),
+            "while" => Statement::While(self.expression()?, self.loop_block(&[])?.block),
             "do" => Statement::Do(self.block()?),
             "for" => self.for_loop()?,
             "repeat" => self.scoped(|parser| parser.repeat_loop(line))?,
@@ -78,12 +84,16 @@ impl Parser<'_> {
     }
 
     /// The first slot of the loop's variables, and its block.
-    fn loop_block(&mut self, names: &[Text]) -> Result<(usize, Block)> {
+    fn loop_block(&mut self, names: &[Text]) -> Result<LoopBlock> {
         self.expect("do")?;
-        self.scoped(|parser| Ok((parser.declare(names)?, parser.loop_statements()?)))
+        self.scoped(|parser| {
+            let slot = parser.declare(names)?;
+            let block = parser.loop_statements()?;
+            Ok(LoopBlock { slot, block })
+        })
     }
 
-    fn loop_statements(&mut self) -> Result<Block> {
+    fn loop_statements(&mut self) -> Result<BlockId> {
         self.scope().loops += 1;
         let block = self.statements()?;
         self.scope().loops -= 1;
@@ -110,7 +120,7 @@ impl Parser<'_> {
             } else {
                 self.add(Expression::Constant(1.into()))
             };
-            let (slot, block) = self.loop_block(&names)?;
+            let LoopBlock { slot, block } = self.loop_block(&names)?;
             return Ok(Statement::For {
                 slot,
                 range: [start, limit, step],
@@ -118,9 +128,9 @@ impl Parser<'_> {
             });
         }
         self.expect("in")?;
-        let round = self.add_on(self.lexer.line, Expression::Round);
+        let round = self.add_on(self.lexer.line, Expression::IteratorCall);
         let values = self.list(Self::expression)?;
-        let (slot, block) = self.loop_block(&names)?;
+        let LoopBlock { slot, block } = self.loop_block(&names)?;
         Ok(Statement::ForIn {
             slot,
             count: names.len(),
@@ -183,7 +193,7 @@ impl Parser<'_> {
         })
     }
 
-    fn assignable(&self, id: Id) -> Result<Id> {
+    fn assignable(&self, id: ExpressionId) -> Result<ExpressionId> {
         match self.chunk.expression(id) {
             Expression::Variable(..) | Expression::Global(_) | Expression::Index(..) => Ok(id),
             _ => Err(self.lexer.error_near("syntax error")),

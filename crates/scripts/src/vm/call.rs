@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 
 use crate::limits::RESULTS_MAX;
+use crate::vm::syntax_tree::Description;
 use crate::vm::table::Table;
 use crate::vm::value::{Text, Value};
 use crate::vm::{Fault, Result, Vm};
@@ -101,9 +102,11 @@ impl Call<'_> {
 
     pub(crate) fn bad(&self, index: usize, what: impl Display) -> Fault {
         self.error(match self.vm.callee(1) {
-            Some(("method", name)) if index == 1 => format!("calling '{name}' on bad self ({what})"),
-            Some(("method", name)) => format!("bad argument #{} to '{name}' ({what})", index - 1),
-            Some((_, name)) => format!("bad argument #{index} to '{name}' ({what})"),
+            Some(Description { kind: "method", name }) if index == 1 => {
+                format!("calling '{name}' on bad self ({what})")
+            }
+            Some(Description { kind: "method", name }) => format!("bad argument #{} to '{name}' ({what})", index - 1),
+            Some(Description { name, .. }) => format!("bad argument #{index} to '{name}' ({what})"),
             None => format!("bad argument #{index} to '?' ({what})"),
         })
     }

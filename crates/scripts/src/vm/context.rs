@@ -6,7 +6,7 @@ use std::rc::Rc;
 use torc_redis::Caller;
 use torc_redis::interpreter::Function;
 
-use crate::metering::heap::Suspects;
+use crate::metering::heap::CycleCandidates;
 use crate::metering::meter::Held;
 use crate::vm::table::Table;
 use crate::vm::value::Value;
@@ -15,9 +15,9 @@ use crate::vm::value::Value;
 pub(crate) struct Context {
     pub libraries: Rc<Libraries>,
     pub globals: Rc<Table>,
-    pub suspects: Suspects,
+    pub cycle_candidates: CycleCandidates,
     /// The state of `math.random`.
-    pub chance: Cell<u64>,
+    pub random_state: Cell<u64>,
     pub caller: Option<Caller>,
     pub is_resp3: Cell<bool>,
     pub log_lines: Cell<usize>,
@@ -30,14 +30,14 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(libraries: Rc<Libraries>, seed: u64, caller: Option<Caller>) -> Context {
-        let (globals, suspects) = (Table::new().frozen(), Suspects::default());
-        suspects.add(&globals);
+        let (globals, cycle_candidates) = (Table::new().frozen(), CycleCandidates::default());
+        cycle_candidates.add(&globals);
         Context {
             libraries,
             caller,
             globals,
-            suspects,
-            chance: Cell::new(seed),
+            cycle_candidates,
+            random_state: Cell::new(seed),
             is_resp3: Cell::new(false),
             log_lines: Cell::new(0),
             json_settings: OnceCell::new(),

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 
 use crate::vm::Vm;
-use crate::vm::syntax_tree::{Chunk, Id, position};
+use crate::vm::syntax_tree::{Chunk, Description, ExpressionId, position};
 use crate::vm::value::{Code, Text, Value};
 
 pub(crate) type Result<T> = std::result::Result<T, Fault>;
@@ -20,8 +20,14 @@ pub(crate) enum Fault {
 
 pub(crate) struct Raised {
     pub value: Value,
-    /// The source and the line.
-    pub place: Option<(Text, u32)>,
+    pub location: Option<Location>,
+}
+
+/// A line of a script.
+pub(crate) struct Location {
+    /// The name of the chunk, such as `@user_script`.
+    pub source: Text,
+    pub line: u32,
 }
 
 impl Fault {
@@ -38,10 +44,10 @@ impl Vm<'_> {
     /// An error with just this value.
     #[cold]
     pub(crate) fn raise(&self, value: impl Into<Value>) -> Fault {
-        let place = self.place(0).or_else(|| self.place(1));
+        let location = self.location(0).or_else(|| self.location(1));
         Fault::Raised(Box::new(Raised {
             value: value.into(),
-            place,
+            location,
         }))
     }
 
@@ -53,19 +59,19 @@ impl Vm<'_> {
 
     /// `user_script:1: ` for the function so many levels up, or nothing if it is not written in Lua.
     pub(crate) fn position(&self, level: usize) -> String {
-        self.place(level)
-            .map(|(source, line)| position(&source, line))
+        self.location(level)
+            .map(|Location { source, line }| position(&source, line))
             .unwrap_or_default()
     }
 
     /// The kind and name of what the function so many levels up is calling.
-    pub(crate) fn callee(&self, level: usize) -> Option<(&'static str, Text)> {
+    pub(crate) fn callee(&self, level: usize) -> Option<Description> {
         self.site(level).and_then(|(chunk, at)| chunk.describe_callee(at))
     }
 
     /// `origin` is the expression that gave the value.
     #[cold]
-    pub(super) fn wrong_type(&self, action: &str, value: &Value, origin: Option<Id>) -> Fault {
+    pub(super) fn wrong_type(&self, action: &str, value: &Value, origin: Option<ExpressionId>) -> Fault {
         self.attempt(
             action,
             value,
@@ -78,23 +84,27 @@ impl Vm<'_> {
         self.attempt("call", value, self.callee(0))
     }
 
-    fn attempt(&self, action: &str, value: &Value, name: Option<(&str, Text)>) -> Fault {
+    fn attempt(&self, action: &str, value: &Value, name: Option<Description>) -> Fault {
         self.error(match name {
-            Some((kind, name)) => format!("attempt to {action} {kind} '{name}' (a {} value)", value.kind()),
+            Some(Description { kind, name }) => {
+                format!("attempt to {action} {kind} '{name}' (a {} value)", value.kind())
+            }
             None => format!("attempt to {action} a {} value", value.kind()),
         })
     }
 
-    fn place(&self, level: usize) -> Option<(Text, u32)> {
-        self.site(level)
-            .map(|(chunk, at)| (chunk.source.clone(), chunk.expressions[at].1))
+    fn location(&self, level: usize) -> Option<Location> {
+        self.site(level).map(|(chunk, at)| Location {
+            source: chunk.source.clone(),
+            line: chunk.line(at),
+        })
     }
 
-    fn site(&self, level: usize) -> Option<(Rc<Chunk>, Id)> {
-        let levels = self.levels.borrow();
-        let index = levels.len().checked_sub(level + 1)?;
-        let at = levels.get(index + 1).map_or(self.at.get(), |inner| inner.from);
-        match &levels[index].function.code {
+    fn site(&self, level: usize) -> Option<(Rc<Chunk>, ExpressionId)> {
+        let call_stack = self.call_stack.borrow();
+        let index = call_stack.len().checked_sub(level + 1)?;
+        let at = call_stack.get(index + 1).map_or(self.at.get(), |inner| inner.from);
+        match &call_stack[index].function.code {
             // A function whose stack overflows at once is still at an expression of its caller, maybe of another chunk.
             Code::Lua(chunk, _) if at < chunk.expressions.len() => Some((chunk.clone(), at)),
             _ => None,

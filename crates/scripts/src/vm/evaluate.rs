@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::metering::meter::Held;
 use crate::vm::execute::{Frame, Slot};
-use crate::vm::syntax_tree::{Expression, Id, Variable};
+use crate::vm::syntax_tree::{Expression, ExpressionId, Variable};
 use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Upvalue, Value};
 use crate::vm::{Result, first};
@@ -12,7 +12,7 @@ use crate::vm::{Result, first};
 impl Frame<'_> {
     /// The first value of an expression.
     #[inline(always)]
-    pub(crate) fn value(&mut self, id: Id) -> Result<Value> {
+    pub(crate) fn value(&mut self, id: ExpressionId) -> Result<Value> {
         match self.chunk.expression(id) {
             Expression::Constant(value) => Ok(value.clone()),
             Expression::Variable(Variable::Upvalue(index), _) => Ok(self.upvalues[*index].value.borrow().clone()),
@@ -24,7 +24,7 @@ impl Frame<'_> {
         }
     }
 
-    fn compute(&mut self, id: Id, expression: &Expression) -> Result<Value> {
+    fn compute(&mut self, id: ExpressionId, expression: &Expression) -> Result<Value> {
         let vm = self.vm;
         vm.at.set(id);
         vm.descend()?;
@@ -51,13 +51,18 @@ impl Frame<'_> {
                 (Value::Number(x), Value::Number(y)) => Ok(how.of(x, y).into()),
                 (x, y) => vm.arithmetic(how, &x, &y, [a, b]),
             }),
-            Expression::Constant(_) | Expression::Variable(..) | Expression::Round => {
+            Expression::Constant(_) | Expression::Variable(..) | Expression::IteratorCall => {
                 unreachable!("nothing to compute")
             }
         }
     }
 
-    fn unary(&mut self, id: Id, operand: Id, operate: impl FnOnce(Value) -> Result<Value>) -> Result<Value> {
+    fn unary(
+        &mut self,
+        id: ExpressionId,
+        operand: ExpressionId,
+        operate: impl FnOnce(Value) -> Result<Value>,
+    ) -> Result<Value> {
         let operand = self.value(operand)?;
         self.vm.at.set(id);
         // A chain such as `a + b + c` does all its work on the way back up, behind the ticks of `descend`.
@@ -65,13 +70,19 @@ impl Frame<'_> {
         operate(operand)
     }
 
-    fn binary(&mut self, id: Id, a: Id, b: Id, operate: impl FnOnce(Value, Value) -> Result<Value>) -> Result<Value> {
+    fn binary(
+        &mut self,
+        id: ExpressionId,
+        a: ExpressionId,
+        b: ExpressionId,
+        operate: impl FnOnce(Value, Value) -> Result<Value>,
+    ) -> Result<Value> {
         let a = self.value(a)?;
         self.unary(id, b, |b| operate(a, b))
     }
 
     /// All values of a call or of `...`.
-    pub(crate) fn values(&mut self, id: Id) -> Result<Vec<Value>> {
+    pub(crate) fn values(&mut self, id: ExpressionId) -> Result<Vec<Value>> {
         match self.prepare_call(id)? {
             Some((callee, arguments)) => self.vm.call(callee, arguments),
             None => Ok(self.rest.clone()),
@@ -79,7 +90,7 @@ impl Frame<'_> {
     }
 
     /// The function and its arguments, if the expression is a call.
-    pub(crate) fn prepare_call(&mut self, id: Id) -> Result<Option<(Value, Vec<Value>)>> {
+    pub(crate) fn prepare_call(&mut self, id: ExpressionId) -> Result<Option<(Value, Vec<Value>)>> {
         self.vm.descend()?;
         let (callee, object, arguments) = match self.chunk.expression(id) {
             Expression::Call(callee, arguments) => (self.value(*callee)?, None, arguments),
@@ -100,7 +111,7 @@ impl Frame<'_> {
     }
 
     /// `head`, one value of each expression, and all values of the last.
-    pub(crate) fn list(&mut self, head: Option<Value>, ids: &[Id]) -> Result<Vec<Value>> {
+    pub(crate) fn list(&mut self, head: Option<Value>, ids: &[ExpressionId]) -> Result<Vec<Value>> {
         let _held = Held::list::<Value>(ids.len());
         let mut values = Vec::with_capacity(ids.len() + usize::from(head.is_some()));
         values.extend(head);
@@ -113,7 +124,7 @@ impl Frame<'_> {
         Ok(values)
     }
 
-    fn push_all(&mut self, id: Id, values: &mut Vec<Value>) -> Result<()> {
+    fn push_all(&mut self, id: ExpressionId, values: &mut Vec<Value>) -> Result<()> {
         if let Expression::Call(..) | Expression::Method(..) | Expression::Rest = self.chunk.expression(id) {
             values.append(&mut self.values(id)?);
             let _held = Held::list::<Value>(values.len());
@@ -123,7 +134,7 @@ impl Frame<'_> {
     }
 
     #[inline(never)] // Its variables would enlarge the stack frame of every expression.
-    fn table(&mut self, fields: &[(Option<Id>, Id)]) -> Result<Value> {
+    fn table(&mut self, fields: &[(Option<ExpressionId>, ExpressionId)]) -> Result<Value> {
         let _held = Held::list::<(Value, Value)>(fields.len());
         let (mut items, mut pairs) = (Vec::new(), Vec::new());
         for (index, &(key, id)) in fields.iter().enumerate() {
@@ -163,7 +174,7 @@ impl Frame<'_> {
             Slot::Shared(shared) => shared.clone(),
             Slot::Own(value) => {
                 let shared = Upvalue::new(std::mem::take(value));
-                self.vm.context.suspects.add(&shared);
+                self.vm.context.cycle_candidates.add(&shared);
                 *slot = Slot::Shared(shared.clone());
                 shared
             }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::metering::meter::{self, Held};
-use crate::vm::syntax_tree::{Block, Chunk, Expression, Id, Statement, Variable};
+use crate::vm::syntax_tree::{BlockId, Chunk, Expression, ExpressionId, Statement, Variable};
 use crate::vm::table::Table;
 use crate::vm::value::{Code, Function, Upvalue, Value};
 use crate::vm::{Result, Vm};
@@ -39,7 +39,7 @@ enum Target {
     Field {
         object: Value,
         key: Value,
-        origin: Option<Id>,
+        origin: Option<ExpressionId>,
     },
 }
 
@@ -71,7 +71,7 @@ impl Frame<'_> {
         .block(body.block)
     }
 
-    fn block(&mut self, block: Block) -> Result<Flow> {
+    fn block(&mut self, block: BlockId) -> Result<Flow> {
         self.vm.descend()?;
         for statement in &self.chunk.blocks[block] {
             match self.statement(statement)? {
@@ -115,12 +115,12 @@ impl Frame<'_> {
         done.map(|()| Flow::Next)
     }
 
-    fn test(&mut self, condition: Id) -> Result<bool> {
+    fn test(&mut self, condition: ExpressionId) -> Result<bool> {
         self.vm.tick()?;
         Ok(self.value(condition)?.is_true())
     }
 
-    fn branch(&mut self, branches: &[(Id, Block)], otherwise: Option<Block>) -> Result<Flow> {
+    fn branch(&mut self, branches: &[(ExpressionId, BlockId)], otherwise: Option<BlockId>) -> Result<Flow> {
         for &(condition, block) in branches {
             if self.test(condition)? {
                 return self.block(block);
@@ -130,7 +130,7 @@ impl Frame<'_> {
     }
 
     /// Every kind of loop. `begin` prepares a round, or says that there is none.
-    fn repeat(&mut self, block: Block, mut begin: impl FnMut(&mut Self) -> Result<bool>) -> Result<Flow> {
+    fn repeat(&mut self, block: BlockId, mut begin: impl FnMut(&mut Self) -> Result<bool>) -> Result<Flow> {
         while begin(self)? {
             match self.block(block)? {
                 Flow::Next => {}
@@ -142,7 +142,7 @@ impl Frame<'_> {
     }
 
     #[inline(never)]
-    fn count(&mut self, slot: usize, range: [Id; 3], block: Block) -> Result<Flow> {
+    fn count(&mut self, slot: usize, range: [ExpressionId; 3], block: BlockId) -> Result<Flow> {
         let (start, limit, step) = (self.value(range[0])?, self.value(range[1])?, self.value(range[2])?);
         self.vm.at.set(range[2]);
         let number = |value: Value, what| {
@@ -164,7 +164,14 @@ impl Frame<'_> {
     }
 
     #[inline(never)]
-    fn iterate(&mut self, slot: usize, count: usize, values: &[Id], round: Id, block: Block) -> Result<Flow> {
+    fn iterate(
+        &mut self,
+        slot: usize,
+        count: usize,
+        values: &[ExpressionId],
+        round: ExpressionId,
+        block: BlockId,
+    ) -> Result<Flow> {
         let [iterator, state, mut control] = {
             let mut values = self.list(None, values)?.into_iter();
             std::array::from_fn(|_| values.next().unwrap_or_default())
@@ -178,7 +185,7 @@ impl Frame<'_> {
         })
     }
 
-    fn leave(&mut self, values: &[Id]) -> Result<Flow> {
+    fn leave(&mut self, values: &[ExpressionId]) -> Result<Flow> {
         if let [only] = *values
             && let Some((callee, mut arguments)) = self.prepare_call(only)?
         {
@@ -191,7 +198,7 @@ impl Frame<'_> {
         self.list(None, values).map(Flow::Return)
     }
 
-    fn local(&mut self, slot: usize, count: usize, values: &[Id]) -> Result<()> {
+    fn local(&mut self, slot: usize, count: usize, values: &[ExpressionId]) -> Result<()> {
         if let (1, &[only]) = (count, values) {
             self.slots[slot] = Slot::Own(self.value(only)?);
             return Ok(());
@@ -205,7 +212,7 @@ impl Frame<'_> {
         self.slots[slot..slot + count].fill_with(|| Slot::Own(values.next().unwrap_or_default()));
     }
 
-    fn assign(&mut self, ids: &[Id], values: &[Id]) -> Result<()> {
+    fn assign(&mut self, ids: &[ExpressionId], values: &[ExpressionId]) -> Result<()> {
         if let (&[id], &[value]) = (ids, values) {
             let (target, value) = (self.target(id)?, self.value(value)?);
             return self.store(id, target, value);
@@ -214,7 +221,7 @@ impl Frame<'_> {
     }
 
     #[inline(never)]
-    fn assign_many(&mut self, ids: &[Id], values: &[Id]) -> Result<()> {
+    fn assign_many(&mut self, ids: &[ExpressionId], values: &[ExpressionId]) -> Result<()> {
         let _held = Held::list::<(Target, Value)>(ids.len());
         let targets = ids.iter().map(|&id| self.target(id)).collect::<Result<Vec<_>>>()?;
         let mut values = self.list(None, values)?;
@@ -227,7 +234,7 @@ impl Frame<'_> {
         Ok(())
     }
 
-    fn target(&mut self, id: Id) -> Result<Target> {
+    fn target(&mut self, id: ExpressionId) -> Result<Target> {
         Ok(match self.chunk.expression(id) {
             Expression::Variable(variable, _) => Target::Variable(*variable),
             Expression::Global(name) => Target::Field {
@@ -244,7 +251,7 @@ impl Frame<'_> {
         })
     }
 
-    fn store(&mut self, id: Id, target: Target, value: Value) -> Result<()> {
+    fn store(&mut self, id: ExpressionId, target: Target, value: Value) -> Result<()> {
         self.vm.at.set(id);
         match target {
             Target::Variable(variable) => self.set(variable, value),

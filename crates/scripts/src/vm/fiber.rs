@@ -15,7 +15,7 @@ use crate::vm::value::Value;
 use crate::vm::{Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
-pub(crate) enum Need {
+pub(crate) enum Suspension {
     Pause,
     Command(Vec<Bytes>),
     Yield(Vec<Value>),
@@ -41,7 +41,7 @@ impl Resume {
     }
 }
 
-pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);
+pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Suspension, Result<T>>>);
 
 impl<T: 'static> Fiber<T> {
     /// The stack has `stack_bytes`.
@@ -57,7 +57,7 @@ impl<T: 'static> Fiber<T> {
                 context,
                 yielder,
                 stack_floor,
-                levels: RefCell::default(),
+                call_stack: RefCell::default(),
                 at: Cell::new(0),
             };
             match resume {
@@ -69,14 +69,14 @@ impl<T: 'static> Fiber<T> {
 }
 
 impl<T> Fiber<T> {
-    pub(crate) fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Need> {
+    pub(crate) fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Suspension> {
         match self
             .0
             .as_mut()
             .filter(|coroutine| !coroutine.done())
             .map(|coroutine| coroutine.resume(resume))
         {
-            Some(CoroutineResult::Yield(need)) => ControlFlow::Continue(need),
+            Some(CoroutineResult::Yield(suspension)) => ControlFlow::Continue(suspension),
             Some(CoroutineResult::Return(result)) => ControlFlow::Break(result),
             None => ControlFlow::Break(Err(Fault::Stopped)),
         }

@@ -21,33 +21,33 @@ use std::rc::Rc;
 use corosensei::Yielder;
 
 pub(crate) use errors::Result;
-pub(crate) use errors::{Fault, Raised};
-pub(crate) use fiber::{Fiber, Need, Resume};
+pub(crate) use errors::{Fault, Location, Raised};
+pub(crate) use fiber::{Fiber, Resume, Suspension};
 
 use crate::limits::{CALLS_MAX, SLICE_STEPS};
 use crate::metering::meter::{self, Held};
 use crate::vm::call::Call;
 use crate::vm::context::Context;
-use crate::vm::syntax_tree::Id;
+use crate::vm::syntax_tree::ExpressionId;
 use crate::vm::value::{Code, Function, Value};
 use execute::{Flow, Frame};
 
 /// The main line of a script, or one of its coroutines.
 pub(crate) struct Vm<'a> {
     pub context: Rc<Context>,
-    yielder: &'a Yielder<Resume, Need>,
+    yielder: &'a Yielder<Resume, Suspension>,
     /// The stack may grow down to this address.
     stack_floor: usize,
-    levels: RefCell<Vec<Level>>,
+    call_stack: RefCell<Vec<CallRecord>>,
     /// The expression that the innermost Lua function is at. It is set before anything that can fail.
-    at: Cell<Id>,
+    at: Cell<ExpressionId>,
 }
 
 /// A call that is under way.
-struct Level {
+struct CallRecord {
     function: Rc<Function>,
     /// Where its caller is.
-    from: Id,
+    from: ExpressionId,
 }
 
 impl Vm<'_> {
@@ -56,7 +56,7 @@ impl Vm<'_> {
     pub(crate) fn tick(&self) -> Result<()> {
         meter::work(1);
         if meter::steps() >= SLICE_STEPS {
-            self.suspend(Need::Pause)?;
+            self.suspend(Suspension::Pause)?;
         }
         self.reserve(0)
     }
@@ -80,8 +80,8 @@ impl Vm<'_> {
     }
 
     #[cold]
-    pub(crate) fn suspend(&self, need: Need) -> Result<Resume> {
-        match self.yielder.suspend(need) {
+    pub(crate) fn suspend(&self, suspension: Suspension) -> Result<Resume> {
+        match self.yielder.suspend(suspension) {
             Resume::Stop => Err(Fault::Stopped),
             resume => Ok(resume),
         }
@@ -91,12 +91,12 @@ impl Vm<'_> {
         let from = self.at.get();
         loop {
             self.descend()?;
-            if self.levels.borrow().len() == CALLS_MAX {
+            if self.call_stack.borrow().len() == CALLS_MAX {
                 return Err(self.error("stack overflow"));
             }
             let function = self.callable(callee, &mut arguments)?;
             let _held = Held::list::<Value>(arguments.len() + 4);
-            self.levels.borrow_mut().push(Level {
+            self.call_stack.borrow_mut().push(CallRecord {
                 function: function.clone(),
                 from,
             });
@@ -109,7 +109,7 @@ impl Vm<'_> {
                 .map(Flow::Return),
                 Code::Lua(chunk, body) => Frame::run(self, chunk, *body, &function.upvalues, arguments),
             };
-            self.levels.borrow_mut().pop();
+            self.call_stack.borrow_mut().pop();
             self.at.set(from);
             // Functions such as `pcall` also work on the way back up.
             self.tick()?;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::limits::DELEGATIONS_MAX;
 use crate::metering::meter;
-use crate::vm::syntax_tree::{Arithmetic, Comparison, Id};
+use crate::vm::syntax_tree::{Arithmetic, Comparison, ExpressionId};
 use crate::vm::table::Table;
 use crate::vm::value::Value;
 use crate::vm::{Result, Vm};
@@ -41,7 +41,7 @@ impl Vm<'_> {
         Some(self.meta(value)?.field(event)).filter(|handler| !handler.is_nil())
     }
 
-    pub(crate) fn index(&self, mut object: Value, key: &Value, mut origin: Option<Id>) -> Result<Value> {
+    pub(crate) fn index(&self, mut object: Value, key: &Value, mut origin: Option<ExpressionId>) -> Result<Value> {
         for _ in 0..DELEGATIONS_MAX {
             if let Value::Table(table) = &object {
                 let value = table.get(key);
@@ -60,7 +60,13 @@ impl Vm<'_> {
         Err(self.error("loop in gettable"))
     }
 
-    pub(crate) fn assign(&self, mut object: Value, key: Value, value: Value, mut origin: Option<Id>) -> Result<()> {
+    pub(crate) fn assign(
+        &self,
+        mut object: Value,
+        key: Value,
+        value: Value,
+        mut origin: Option<ExpressionId>,
+    ) -> Result<()> {
         for _ in 0..DELEGATIONS_MAX {
             match (&object, self.handler(&object, "__newindex")) {
                 (Value::Table(table), handler) if handler.is_none() || !table.get(&key).is_nil() => {
@@ -97,27 +103,33 @@ impl Vm<'_> {
         if table.is_frozen.get() {
             return Err(self.error("Attempt to modify a readonly table"));
         }
-        if values.iter().any(|value| value.id().is_some()) && !table.is_suspect.replace(true) {
-            self.context.suspects.add(table);
+        if values.iter().any(|value| value.id().is_some()) && !table.is_cycle_candidate.replace(true) {
+            self.context.cycle_candidates.add(table);
         }
         Ok(())
     }
 
-    pub(crate) fn arithmetic(&self, operator: Arithmetic, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
+    pub(crate) fn arithmetic(
+        &self,
+        operator: Arithmetic,
+        a: &Value,
+        b: &Value,
+        origins: [ExpressionId; 2],
+    ) -> Result<Value> {
         match (a.to_number(), b.to_number()) {
             (Some(a), Some(b)) => Ok(operator.of(a, b).into()),
             (left, _) => self.delegate(operator.event(), [a, b], origins, usize::from(left.is_some())),
         }
     }
 
-    pub(crate) fn negate(&self, value: &Value, origin: Id) -> Result<Value> {
+    pub(crate) fn negate(&self, value: &Value, origin: ExpressionId) -> Result<Value> {
         match value.to_number() {
             Some(number) => Ok((-number).into()),
             None => self.delegate("__unm", [value; 2], [origin; 2], 0),
         }
     }
 
-    pub(crate) fn length(&self, value: &Value, origin: Id) -> Result<Value> {
+    pub(crate) fn length(&self, value: &Value, origin: ExpressionId) -> Result<Value> {
         match value {
             Value::Text(text) => Ok(text.len().into()),
             Value::Table(table) => Ok(table.border().into()),
@@ -125,7 +137,7 @@ impl Vm<'_> {
         }
     }
 
-    pub(crate) fn concat(&self, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
+    pub(crate) fn concat(&self, a: &Value, b: &Value, origins: [ExpressionId; 2]) -> Result<Value> {
         match (a.to_text(), b.to_text()) {
             (Some(a), Some(b)) => {
                 self.reserve(a.len() + b.len())?;
@@ -136,7 +148,13 @@ impl Vm<'_> {
     }
 
     /// Calls the handler of either operand. Without one, the operand with the index `culprit` is blamed.
-    fn delegate(&self, event: &str, operands: [&Value; 2], origins: [Id; 2], culprit: usize) -> Result<Value> {
+    fn delegate(
+        &self,
+        event: &str,
+        operands: [&Value; 2],
+        origins: [ExpressionId; 2],
+        culprit: usize,
+    ) -> Result<Value> {
         let action = if event == "__concat" {
             "concatenate"
         } else {

@@ -6,9 +6,9 @@ use crate::metering::meter::Held;
 use crate::vm::value::{Text, Value};
 
 /// The index of an expression.
-pub(crate) type Id = usize;
+pub(crate) type ExpressionId = usize;
 /// The index of a block.
-pub(crate) type Block = usize;
+pub(crate) type BlockId = usize;
 
 pub(crate) struct Chunk {
     /// Its name as Lua keeps it: `@user_script`.
@@ -31,7 +31,7 @@ pub(crate) struct Body {
     pub slots: usize,
     /// Where the enclosing function has each upvalue.
     pub captures: Vec<Variable>,
-    pub block: Block,
+    pub block: BlockId,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -45,24 +45,24 @@ pub(crate) enum Expression {
     Rest,
     Variable(Variable, Text),
     Global(Value),
-    Index(Id, Id),
-    Call(Id, Box<[Id]>),
-    Method(Id, Text, Box<[Id]>),
+    Index(ExpressionId, ExpressionId),
+    Call(ExpressionId, Box<[ExpressionId]>),
+    Method(ExpressionId, Text, Box<[ExpressionId]>),
     /// The call that a `for … in` makes in each round.
-    Round,
+    IteratorCall,
     Function(usize),
     /// Values, with their keys if they have any.
-    Table(Box<[(Option<Id>, Id)]>),
+    Table(Box<[(Option<ExpressionId>, ExpressionId)]>),
     /// Parentheses, which keep only the first value.
-    First(Id),
-    Not(Id),
-    Negate(Id),
-    Length(Id),
-    And(Id, Id),
-    Or(Id, Id),
-    Concat(Id, Id),
-    Arithmetic(Arithmetic, Id, Id),
-    Compare(Comparison, Id, Id),
+    First(ExpressionId),
+    Not(ExpressionId),
+    Negate(ExpressionId),
+    Length(ExpressionId),
+    And(ExpressionId, ExpressionId),
+    Or(ExpressionId, ExpressionId),
+    Concat(ExpressionId, ExpressionId),
+    Arithmetic(Arithmetic, ExpressionId, ExpressionId),
+    Compare(Comparison, ExpressionId, ExpressionId),
 }
 
 #[derive(Clone, Copy)]
@@ -86,68 +86,85 @@ pub(crate) enum Comparison {
 }
 
 pub(crate) enum Statement {
-    Call(Id),
+    Call(ExpressionId),
     Local {
         slot: usize,
         count: usize,
-        values: Box<[Id]>,
+        values: Box<[ExpressionId]>,
     },
     LocalFunction {
         slot: usize,
-        function: Id,
+        function: ExpressionId,
     },
     Assign {
-        targets: Box<[Id]>,
-        values: Box<[Id]>,
+        targets: Box<[ExpressionId]>,
+        values: Box<[ExpressionId]>,
     },
-    Do(Block),
+    Do(BlockId),
     If {
-        branches: Box<[(Id, Block)]>,
-        otherwise: Option<Block>,
+        branches: Box<[(ExpressionId, BlockId)]>,
+        otherwise: Option<BlockId>,
     },
-    While(Id, Block),
-    Repeat(Block, Id),
+    While(ExpressionId, BlockId),
+    Repeat(BlockId, ExpressionId),
     /// `range` is the start, the limit and the step.
     For {
         slot: usize,
-        range: [Id; 3],
-        block: Block,
+        range: [ExpressionId; 3],
+        block: BlockId,
     },
     ForIn {
         slot: usize,
         count: usize,
-        values: Box<[Id]>,
-        round: Id,
-        block: Block,
+        values: Box<[ExpressionId]>,
+        round: ExpressionId,
+        block: BlockId,
     },
-    Return(Box<[Id]>),
+    Return(Box<[ExpressionId]>),
     Break,
 }
 
+/// What an error message calls a value, as in `attempt to call global 'f'`.
+pub(crate) struct Description {
+    /// `local`, `upvalue`, `global`, `field` or `method`.
+    pub kind: &'static str,
+    pub name: Text,
+}
+
+impl Description {
+    fn new(kind: &'static str, name: Text) -> Description {
+        Description { kind, name }
+    }
+}
+
 impl Chunk {
-    pub(crate) fn expression(&self, id: Id) -> &Expression {
+    pub(crate) fn expression(&self, id: ExpressionId) -> &Expression {
         &self.expressions[id].0
     }
 
+    pub(crate) fn line(&self, id: ExpressionId) -> u32 {
+        self.expressions[id].1
+    }
+
     /// What an error calls the expression: its kind and its name.
-    pub(crate) fn describe(&self, id: Id) -> Option<(&'static str, Text)> {
+    pub(crate) fn describe(&self, id: ExpressionId) -> Option<Description> {
         match self.expression(id) {
-            Expression::Variable(Variable::Local(_), name) => Some(("local", name.clone())),
-            Expression::Variable(Variable::Upvalue(_), name) => Some(("upvalue", name.clone())),
-            Expression::Global(name) => Some(("global", name.to_text()?)),
+            Expression::Variable(Variable::Local(_), name) => Some(Description::new("local", name.clone())),
+            Expression::Variable(Variable::Upvalue(_), name) => Some(Description::new("upvalue", name.clone())),
+            Expression::Global(name) => Some(Description::new("global", name.to_text()?)),
             Expression::Index(_, key) => match self.expression(*key) {
-                Expression::Constant(Value::Text(name)) => Some(("field", name.clone())),
-                _ => Some(("field", Text::new("?"))),
+                Expression::Constant(Value::Text(name)) => Some(Description::new("field", name.clone())),
+                _ => Some(Description::new("field", Text::new("?"))),
             },
             _ => None,
         }
     }
 
     /// The same for the function that the expression calls.
-    pub(crate) fn describe_callee(&self, id: Id) -> Option<(&'static str, Text)> {
+    pub(crate) fn describe_callee(&self, id: ExpressionId) -> Option<Description> {
         match self.expression(id) {
             Expression::Call(callee, _) => self.describe(*callee),
-            Expression::Method(_, name, _) => Some(("method", name.clone())),
+            Expression::Method(_, name, _) => Some(Description::new("method", name.clone())),
             _ => None,
         }
     }

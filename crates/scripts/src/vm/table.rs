@@ -18,7 +18,7 @@ const NONE: u32 = u32::MAX;
 pub(crate) struct Table {
     pub id: u64,
     pub is_frozen: Cell<bool>,
-    pub is_suspect: Cell<bool>,
+    pub is_cycle_candidate: Cell<bool>,
     parts: RefCell<Parts>,
 }
 
@@ -61,7 +61,7 @@ impl Table {
         Rc::new(Table {
             id: heap::new_id(),
             is_frozen: Cell::new(false),
-            is_suspect: Cell::new(false),
+            is_cycle_candidate: Cell::new(false),
             parts: RefCell::new(parts),
         })
     }
@@ -154,18 +154,21 @@ impl Table {
     }
 
     pub(crate) fn pairs(&self) -> Pairs<'_> {
-        Pairs { table: self, place: 0 }
+        Pairs {
+            table: self,
+            position: 0,
+        }
     }
 
     /// The pairs behind a key, unless the table does not know the key.
     pub(crate) fn pairs_after(&self, key: &Value) -> Option<Pairs<'_>> {
         let parts = self.parts.borrow();
-        let place = match parts.in_array(key) {
+        let position = match parts.in_array(key) {
             Some(index) => index + 1,
             None if key.is_nil() => 0,
             None => parts.array.len() + parts.find(hash(key), |other| other == key)? + 1,
         };
-        Some(Pairs { table: self, place })
+        Some(Pairs { table: self, position })
     }
 }
 
@@ -189,7 +192,7 @@ impl Drop for Table {
 /// Keys with their values. The table may change between two of them.
 pub(crate) struct Pairs<'a> {
     table: &'a Table,
-    place: usize,
+    position: usize,
 }
 
 impl Iterator for Pairs<'_> {
@@ -199,11 +202,11 @@ impl Iterator for Pairs<'_> {
         let parts = self.table.parts.borrow();
         loop {
             meter::work(1);
-            self.place += 1;
-            match parts.array.get(self.place - 1) {
+            self.position += 1;
+            match parts.array.get(self.position - 1) {
                 Some(Value::Nil) => {}
-                Some(value) => return Some((self.place.into(), value.clone())),
-                None => match parts.entries.get(self.place - 1 - parts.array.len())? {
+                Some(value) => return Some((self.position.into(), value.clone())),
+                None => match parts.entries.get(self.position - 1 - parts.array.len())? {
                     Entry { value: Value::Nil, .. } => {}
                     Entry { key, value, .. } => return Some((key.clone(), value.clone())),
                 },

@@ -11,7 +11,7 @@ use crate::metering::heap::{self, Holder};
 use crate::metering::meter::Held;
 use crate::vm::call::Results;
 use crate::vm::value::Value;
-use crate::vm::{Fault, Fiber, Need, Result, Resume, Vm};
+use crate::vm::{Fault, Fiber, Result, Resume, Suspension, Vm};
 
 pub(crate) struct Thread {
     pub id: u64,
@@ -35,7 +35,7 @@ impl Thread {
             is_dead: Cell::new(false),
             _held: Held::shared::<Thread>(0),
         });
-        vm.context.suspects.add(&thread);
+        vm.context.cycle_candidates.add(&thread);
         Ok(thread)
     }
 
@@ -56,11 +56,11 @@ impl Thread {
         let mut resume = Resume::Values(arguments.to_vec());
         let results = loop {
             match fiber.resume(resume) {
-                ControlFlow::Continue(Need::Yield(values)) => {
+                ControlFlow::Continue(Suspension::Yield(values)) => {
                     self.fiber.replace(Some((fiber, held)));
                     break Ok(values);
                 }
-                ControlFlow::Continue(need) => resume = vm.suspend(need).unwrap_or(Resume::Stop),
+                ControlFlow::Continue(suspension) => resume = vm.suspend(suspension).unwrap_or(Resume::Stop),
                 ControlFlow::Break(results) => {
                     self.is_dead.set(true);
                     break results;

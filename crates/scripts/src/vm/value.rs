@@ -127,9 +127,9 @@ conversions! {
 
 /// A string: any bytes.
 #[derive(Clone)]
-pub(crate) struct Text(Rc<Letters>);
+pub(crate) struct Text(Rc<TextData>);
 
-struct Letters {
+struct TextData {
     bytes: Box<[u8]>,
     /// 0 until a table needs it.
     hash: Cell<u64>,
@@ -139,8 +139,8 @@ struct Letters {
 impl Text {
     pub(crate) fn new(bytes: impl Into<Vec<u8>>) -> Text {
         let bytes = bytes.into().into_boxed_slice();
-        Text(Rc::new(Letters {
-            _held: Held::shared::<Letters>(bytes.len()),
+        Text(Rc::new(TextData {
+            _held: Held::shared::<TextData>(bytes.len()),
             hash: Cell::new(0),
             bytes,
         }))

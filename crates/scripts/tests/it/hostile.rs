@@ -191,9 +191,9 @@ fn scripts_that_run_by_turns_have_each_their_own_memory() {
             .unwrap()
     });
     for script in &mut scripts {
-        while matches!(script.go_on(None).0, Stop::Pause) {}
+        while matches!(script.advance(None).stop, Stop::Pause) {}
     }
-    let ends = scripts.map(|mut script| script.go_on(Some(Reply::Integer(10))).0);
+    let ends = scripts.map(|mut script| script.advance(Some(Reply::Integer(10))).stop);
     assert!(
         matches!(
             ends,

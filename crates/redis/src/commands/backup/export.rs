@@ -6,15 +6,15 @@ use torc_txn::limits::{ITEM_BYTES, KEY_BYTES_MAX};
 use torc_txn::{Head, Heads};
 
 use crate::backup::piece::{LIBRARY, Piece};
-use crate::backup::reading::{Place, date_of, elements};
-use crate::collection::groups::List;
-use crate::collection::stream_id::Id;
+use crate::backup::reading::{Batch, PiecePosition, date_of, read_batch};
+use crate::collection::groups::RowList;
+use crate::collection::stream_id::StreamId;
 use crate::commands::kv::values::page_size;
 use crate::commands::scripts::libraries::Library;
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
-use crate::protocol::reserved_keys::UNFINISHED;
+use crate::protocol::reserved_keys::STAGING_PREFIX;
 
 /// Added to the kind in a cursor whose place is a row.
 const AT_ROW: u64 = 0x100;
@@ -29,18 +29,24 @@ struct Cursor {
     number: u64,
     kind: u64,
     stamp: u64,
-    place: Place,
+    position: PiecePosition,
 }
 
 impl Cursor {
     fn encode(&self) -> Bytes {
         let (mut out, number, kind, stamp) = (Vec::new(), self.number, self.kind, self.stamp);
-        match &self.place {
-            Place::Element(place) => {
-                let numbers = [number, kind, stamp, Id(*place).ms(), Id(*place).sequence()];
+        match &self.position {
+            PiecePosition::Element(position) => {
+                let numbers = [
+                    number,
+                    kind,
+                    stamp,
+                    StreamId(*position).ms(),
+                    StreamId(*position).sequence(),
+                ];
                 numbers.into_iter().for_each(|number| put_number(&mut out, number));
             }
-            Place::Row(list, name) => {
+            PiecePosition::Row(list, name) => {
                 [number, kind + AT_ROW, stamp, list.0]
                     .into_iter()
                     .for_each(|number| put_number(&mut out, number));
@@ -54,9 +60,9 @@ impl Cursor {
     fn decode(bytes: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(bytes);
         let (number, kind, stamp) = (reader.counter()?, reader.number()?, reader.number()?);
-        let place = match kind & AT_ROW {
-            0 => Place::Element(Id::new(reader.number()?, reader.number()?).0),
-            _ => Place::Row(List(reader.number()?), reader.bytes()?),
+        let position = match kind & AT_ROW {
+            0 => PiecePosition::Element(StreamId::new(reader.number()?, reader.number()?).0),
+            _ => PiecePosition::Row(RowList(reader.number()?), reader.bytes()?),
         };
         let key = Some(reader.rest()).filter(|key| key.len() <= KEY_BYTES_MAX)?;
         Some(Self {
@@ -64,7 +70,7 @@ impl Cursor {
             number,
             kind: kind & !AT_ROW,
             stamp,
-            place,
+            position,
         })
     }
 }
@@ -88,7 +94,7 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     while next.is_none()
         && let Some((key, record)) = heads.next(tx).await?
     {
-        let Some(head) = tx.meet(&key, &record)?.filter(|_| !key.starts_with(UNFINISHED)) else {
+        let Some(head) = tx.meet(&key, &record)?.filter(|_| !key.starts_with(STAGING_PREFIX)) else {
             continue;
         };
         let kind = head.kind as u64;
@@ -100,14 +106,14 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             number: 0,
             kind,
             stamp: head.revision,
-            place: Place::default(),
+            position: PiecePosition::default(),
         });
         let (piece, rest) = piece(tx, &at, head).await?;
         heads.bytes += key.len() + piece.words.iter().map(|word| word.len() + ITEM_BYTES).sum::<usize>();
         found.push((key, piece));
-        next = rest.map(|place| Cursor {
+        next = rest.map(|position| Cursor {
             number: at.number + 1,
-            place,
+            position,
             ..at
         });
     }
@@ -151,8 +157,8 @@ fn page(next: Option<Cursor>, found: Vec<(Bytes, Piece)>) -> Reply {
 }
 
 /// The piece at a cursor, and the place of the next one.
-async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<Place>)> {
-    let (elements, rest) = elements(tx, &at.key, &head, at.place.clone()).await?;
+async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<PiecePosition>)> {
+    let Batch { elements, next: rest } = read_batch(tx, &at.key, &head, at.position.clone()).await?;
     let expires_ms = head.expiry.map(|expiry| date_of(tx, expiry));
     let mut piece = Piece::of(head.kind, &elements, rest.is_none()).placed(at.number, at.stamp, expires_ms);
     piece.has_changed = head.revision != at.stamp;

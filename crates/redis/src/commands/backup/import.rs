@@ -7,24 +7,24 @@ use bytes::Bytes;
 use torc_txn::slots::{slot_of, tag_of};
 use twox_hash::XxHash3_64;
 
-use crate::backup::building::{UNSOUND, build};
+use crate::backup::building::{INVALID_PIECE, build};
 use crate::backup::piece::Piece;
-use crate::commands::keys::generic::arrive;
+use crate::commands::keys::generic::put_whole_value;
 use crate::commands::scripts::libraries::Library;
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
-use crate::protocol::reserved_keys::UNFINISHED;
+use crate::protocol::reserved_keys::STAGING_PREFIX;
 
 /// What a broken import leaves behind expires after an hour.
-const UNFINISHED_MS: u64 = 3_600_000;
+const STAGING_TTL_MS: u64 = 3_600_000;
 
 const OUT_OF_ORDER: Error =
     Error::fixed("ERR the piece before this one was not imported; send the pieces of a key in their order");
 
 /// `key piece`: answers whether the piece was used.
 pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(UNSOUND)?);
+    let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(INVALID_PIECE)?);
     let Some(kind) = piece.kind else {
         return add_library(tx, &piece).await;
     };
@@ -37,7 +37,7 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             Vec::new()
         }
     };
-    let awaiting = |number| Bytes::from([UNFINISHED, format!("{hash:016x}:{number}").as_bytes(), &tag()].concat());
+    let awaiting = |number| Bytes::from([STAGING_PREFIX, format!("{hash:016x}:{number}").as_bytes(), &tag()].concat());
     let before = if piece.number == 0 {
         key.clone()
     } else {
@@ -49,7 +49,7 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             (piece.expires_ms > 0).then(|| piece.expires_ms.saturating_sub(tx.moment().wall_ms)),
         )
     } else {
-        (awaiting(piece.number + 1), Some(UNFINISHED_MS))
+        (awaiting(piece.number + 1), Some(STAGING_TTL_MS))
     };
     if (ttl_ms == Some(0) && !tx.keeps_expired()) || tx.head(key).await?.is_some() {
         tx.remove(&awaiting(piece.number)).await?;
@@ -58,18 +58,25 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if piece.number > 0 && tx.head(&before).await?.is_none() {
         return tx.head(&after).await?.map(|_| Reply::flag(false)).ok_or(OUT_OF_ORDER);
     }
-    build(tx, &before, kind, piece.elements().ok_or(UNSOUND)?, piece.number == 0).await?;
-    let mut head = tx.head(&before).await?.ok_or(UNSOUND)?;
+    build(
+        tx,
+        &before,
+        kind,
+        piece.elements().ok_or(INVALID_PIECE)?,
+        piece.number == 0,
+    )
+    .await?;
+    let mut head = tx.head(&before).await?.ok_or(INVALID_PIECE)?;
     if before != after {
         tx.detach(&before, &head);
     }
     head.expiry = ttl_ms.map(|ttl_ms| tx.expiry_in(ttl_ms));
-    arrive(tx, &after, &head).await?;
+    put_whole_value(tx, &after, &head).await?;
     Ok(Reply::flag(true))
 }
 
 async fn add_library(tx: &Tx, piece: &Piece) -> Result<Reply> {
-    let library = Library::of(tx, piece.words.first().ok_or(UNSOUND)?).await?;
+    let library = Library::of(tx, piece.words.first().ok_or(INVALID_PIECE)?).await?;
     let is_new = Library::record(tx, &library.name).await.is_none();
     if is_new {
         library.store(tx).await?;

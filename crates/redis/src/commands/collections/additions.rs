@@ -78,7 +78,7 @@ impl Additions {
                 Verb::Sadd => sets::sadd_to(&mut collection, words).await?,
                 Verb::Hset => hashes::hset_to(&mut collection, hashes::pairs_of(words)?).await?,
                 Verb::Zadd => {
-                    sorted_sets::zadd_to(&mut collection, sorted_sets::scored_of(tx, words, 0).await?).await?
+                    sorted_sets::zadd_to(&mut collection, sorted_sets::parse_zadd(tx, words, 0).await?).await?
                 }
             });
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::collection::Collection;
-use crate::commands::keys::expiry::{Deadline, Unit, conditions, invalid_time, is_refused};
+use crate::commands::keys::expiry::{Conditions, Deadline, Unit, invalid_time};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -42,6 +42,13 @@ enum Change {
     Set(Deadline),
 }
 
+/// A time that a command gives.
+struct GivenTime {
+    /// In milliseconds, counted from now or from 1970 as the command's unit says.
+    ms: i64,
+    deadline: Deadline,
+}
+
 /// The options before `FIELDS`, and the words after its count: so many for each field.
 fn split(words: &[Bytes], width: usize) -> Result<(&[Bytes], &[Bytes])> {
     let missing = Error::fixed("ERR Mandatory argument FIELDS is missing or not at the right position");
@@ -65,14 +72,14 @@ fn only_fields(words: &[Bytes]) -> Result<&[Bytes]> {
 }
 
 /// The time at `words[at]`, in milliseconds and as a deadline.
-fn time_at(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<(i64, Deadline)> {
+fn time_at(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<GivenTime> {
     if words[at].integer()? < 0 {
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));
     }
     let ms = unit.parse(tx, words, at)?;
     match Deadline::new(tx, unit, ms) {
         Deadline::At(expiry) if expiry.wall_ms > WALL_MS_MAX => Err(invalid_time(words)),
-        deadline => Ok((ms, deadline)),
+        deadline => Ok(GivenTime { ms, deadline }),
     }
 }
 
@@ -89,17 +96,17 @@ async fn apply(hash: &mut Collection<'_>, field: &Bytes, change: Change) -> Resu
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut hash = Collection::open_hash(tx, words).await?;
     let unit = Unit::of_command(&words[0][1..]);
-    let (ms, deadline) = time_at(tx, unit, words, 2)?;
+    let GivenTime { ms, deadline } = time_at(tx, unit, words, 2)?;
     let (options @ ([] | [_]), fields) = split(&words[3..], 1)? else {
         return Err(Error::SYNTAX);
     };
-    let (conditions, mut replies) = (conditions(options)?, Vec::new());
+    let (conditions, mut replies) = (Conditions::parse(options)?, Vec::new());
     for field in fields {
         tx.hold(0)?;
         let old_ms = hash.expiry_of(field).await?.map(|old| unit.measure(tx, old));
         replies.push(if !hash.contains(field).await? {
             NO_FIELD
-        } else if is_refused(conditions, ms, old_ms) {
+        } else if conditions.refuse(ms, old_ms) {
             Reply::flag(false)
         } else {
             apply(&mut hash, field, Change::Set(deadline)).await?;
@@ -151,7 +158,7 @@ async fn hgetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let change = match (options, options.first().and_then(|option| Unit::of_option(option))) {
         ([], _) => Change::Keep,
         ([option], _) if option.is("persist") => Change::Clear,
-        ([_, _], Some(unit)) => Change::Set(time_at(tx, unit, words, 3)?.1),
+        ([_, _], Some(unit)) => Change::Set(time_at(tx, unit, words, 3)?.deadline),
         _ => return Err(Error::SYNTAX),
     };
     read_and_change(hash, fields, change).await
@@ -171,16 +178,18 @@ async fn read_and_change(mut hash: Collection<'_>, fields: &[Bytes], change: Cha
 
 async fn hsetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options, pairs) = split(&words[2..], 2)?;
-    let (mut must_exist, mut change, mut places) = (None, None, 2..2 + options.len());
-    while let Some(option) = places.next().map(|at| &words[at]) {
+    let (mut must_exist, mut change, mut positions) = (None, None, 2..2 + options.len());
+    while let Some(option) = positions.next().map(|at| &words[at]) {
         if must_exist.is_none() && (option.is("fnx") || option.is("fxx")) {
             must_exist = Some(option.is("fxx"));
         } else if change.is_none() && option.is("keepttl") {
             change = Some(Change::Keep);
         } else {
-            let time = Unit::of_option(option).zip(places.next()).filter(|_| change.is_none());
+            let time = Unit::of_option(option)
+                .zip(positions.next())
+                .filter(|_| change.is_none());
             let (unit, at) = time.ok_or(Error::SYNTAX)?;
-            change = Some(Change::Set(time_at(tx, unit, words, at)?.1));
+            change = Some(Change::Set(time_at(tx, unit, words, at)?.deadline));
         }
     }
     let (mut hash, pairs) = (Collection::open_hash(tx, words).await?, pairs.as_chunks::<2>().0);

@@ -21,8 +21,8 @@ use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-use Operation::{Difference, Intersection, Union};
-use Output::{Count, List, Store};
+use Outcome::{Count, List, Store};
+use SetOperation::{Difference, Intersection, Union};
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -48,14 +48,14 @@ const BAD_WEIGHT: Error = Error::fixed("ERR weight value is not a float");
 const BATCH_MEMBERS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Operation {
+enum SetOperation {
     Union,
     Intersection,
     Difference,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Output {
+enum Outcome {
     List,
     Store,
     Count,
@@ -66,7 +66,7 @@ type Scores = BTreeMap<(u64, Bytes), f64>;
 
 struct Combination<'a> {
     tx: &'a Tx,
-    operation: Operation,
+    operation: SetOperation,
     keys: &'a [Bytes],
     weights: Vec<f64>,
     /// The lengths and indexes of the inputs, in the order of their use.
@@ -76,10 +76,10 @@ struct Combination<'a> {
     has_scores: bool,
 }
 
-async fn plain(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -> Result<Reply> {
-    let keys = &words[if output == Store { 2 } else { 1 }..];
+async fn plain(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outcome) -> Result<Reply> {
+    let keys = &words[if outcome == Store { 2 } else { 1 }..];
     let scores = Combination::new(tx, operation, keys, &[Set]).await?.scores().await?;
-    if output == Store {
+    if outcome == Store {
         let mut target = Collection::replacing(tx, &words[1], Set);
         for (_, member) in scores.into_keys() {
             target.add(&member).await?;
@@ -108,8 +108,8 @@ async fn sintercard(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     combination.sift(None).await.map(Reply::unsigned)
 }
 
-async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) -> Result<Reply> {
-    let rest = &words[if output == Store { 2 } else { 1 }..];
+async fn scored(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outcome) -> Result<Reply> {
+    let rest = &words[if outcome == Store { 2 } else { 1 }..];
     let keys @ 1.. = rest[0].integer()? else {
         let name = words[0].shown().to_lowercase();
         return Err(Error::new(format!(
@@ -118,8 +118,8 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) 
     };
     let (keys, options) = rest[1..].split_at_checked(keys as usize).ok_or(Error::SYNTAX)?;
     let mut combination = Combination::new(tx, operation, keys, &[SortedSet, Set]).await?;
-    combination.read_options(options, output)?;
-    if output == Count {
+    combination.read_options(options, outcome)?;
+    if outcome == Count {
         return combination.sift(None).await.map(Reply::unsigned);
     }
     let mut sorted = BTreeSet::new();
@@ -131,7 +131,7 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) 
         .into_iter()
         .map(|(order, member)| (member, score_of(order)))
         .collect();
-    if output == List {
+    if outcome == List {
         return Ok(with_scores(sorted, combination.has_scores));
     }
     let mut target = Collection::replacing(tx, &words[1], SortedSet);
@@ -140,7 +140,7 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: Operation, output: Output) 
 }
 
 impl<'a> Combination<'a> {
-    async fn new(tx: &'a Tx, operation: Operation, keys: &'a [Bytes], kinds: &[Kind]) -> Result<Self> {
+    async fn new(tx: &'a Tx, operation: SetOperation, keys: &'a [Bytes], kinds: &[Kind]) -> Result<Self> {
         let mut inputs = BTreeSet::new();
         for (index, key) in keys.iter().enumerate() {
             tx.hold(0)?;
@@ -160,8 +160,8 @@ impl<'a> Combination<'a> {
         })
     }
 
-    fn read_options(&mut self, mut words: &[Bytes], output: Output) -> Result<()> {
-        let is_weighed = self.operation != Difference && output != Count;
+    fn read_options(&mut self, mut words: &[Bytes], outcome: Outcome) -> Result<()> {
+        let is_weighed = self.operation != Difference && outcome != Count;
         while let Some(name) = words.split_off_first() {
             let mut take = |count: usize| words.split_off(..count).ok_or(Error::SYNTAX);
             if name.is("weights") && is_weighed {
@@ -174,9 +174,9 @@ impl<'a> Combination<'a> {
                     word if word.is("max") => f64::max,
                     _ => return Err(Error::SYNTAX),
                 };
-            } else if name.is("limit") && output == Count {
+            } else if name.is("limit") && outcome == Count {
                 self.count_max = unless_zero(at_least(0, &take(1)?[0], NEGATIVE_LIMIT)?);
-            } else if name.is("withscores") && output == List {
+            } else if name.is("withscores") && outcome == List {
                 self.has_scores = true;
             } else {
                 return Err(Error::SYNTAX);

@@ -142,9 +142,9 @@ impl Query {
 /// Opens the set of `key from to` and finds the ranks. `from` is the bound that is nearer to `end`.
 async fn select<'a>(tx: &'a Tx, words: &'a [Bytes], by: By, end: End) -> Result<(Collection<'a>, Range<u64>)> {
     let (key, from, to) = (&words[0], &words[1], &words[2]);
-    let place = match by {
-        By::Score => place_of_score,
-        By::Name => place_of_name,
+    let gap = match by {
+        By::Score => gap_of_score,
+        By::Name => gap_of_name,
         By::Rank => {
             let (first, last) = (from.integer()?, to.integer()?);
             let set = Collection::open(tx, key, SortedSet).await?;
@@ -155,15 +155,15 @@ async fn select<'a>(tx: &'a Tx, words: &'a [Bytes], by: By, end: End) -> Result<
     };
     let (min, max) = if end == Low { (from, to) } else { (to, from) };
     let (min, max) = (
-        place(min, Side::Before, Side::After)?,
-        place(max, Side::After, Side::Before)?,
+        gap(min, Side::Before, Side::After)?,
+        gap(max, Side::After, Side::Before)?,
     );
     let mut set = Collection::open(tx, key, SortedSet).await?;
     let ranks = set.between(&min, &max).await?;
     Ok((set, ranks))
 }
 
-fn place_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
+fn gap_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
     let (side, score) = match &word[..] {
         [b'(', score @ ..] => (excluding, score),
         score => (including, score),
@@ -172,7 +172,7 @@ fn place_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Gap>
     Ok(side.of_order(order_of(score)))
 }
 
-fn place_of_name(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
+fn gap_of_name(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
     let (side, key) = match &word[..] {
         b"-" => (Side::Before, None),
         b"+" => (Side::After, None),

@@ -41,26 +41,29 @@ const OPTIONS: [(&str, u8); 6] = [
 ];
 
 pub(crate) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
-    let scored = scored_of(tx, words, options).await?;
+    let request = parse_zadd(tx, words, options).await?;
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
-    let reply = zadd_to(&mut set, scored).await?;
+    let reply = zadd_to(&mut set, request).await?;
     set.save().await.map(|_| reply)
 }
 
 /// The options of a ZADD, and its members with their scores.
-type Scored<'a> = (u8, Vec<(&'a Bytes, f64)>);
+pub(super) struct Zadd<'a> {
+    options: u8,
+    members: Vec<(&'a Bytes, f64)>,
+}
 
-pub(super) async fn scored_of<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> Result<Scored<'a>> {
+pub(super) async fn parse_zadd<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> Result<Zadd<'a>> {
     let (options, pairs) = options_and_pairs(&words[2..], options)?;
     let mut members = Vec::with_capacity(pairs.len());
     for [score, member] in pairs {
         tx.work(1).await;
         members.push((member, score.float()?));
     }
-    Ok((options, members))
+    Ok(Zadd { options, members })
 }
 
-pub(super) async fn zadd_to(set: &mut Collection<'_>, (options, members): Scored<'_>) -> Result<Reply> {
+pub(super) async fn zadd_to(set: &mut Collection<'_>, Zadd { options, members }: Zadd<'_>) -> Result<Reply> {
     let (mut count, mut last_score) = (0, Reply::Nil);
     for (member, given) in members {
         let found = set.find(member).await?;

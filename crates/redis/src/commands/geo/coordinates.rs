@@ -19,7 +19,7 @@ const CELLS_ACROSS: i64 = 4;
 
 /// In degrees.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Place {
+pub(super) struct Coordinates {
     pub longitude: f64,
     pub latitude: f64,
 }
@@ -31,7 +31,7 @@ pub(super) enum Area {
     Rectangle { width: f64, height: f64 },
 }
 
-impl Place {
+impl Coordinates {
     pub(super) fn parse(longitude: &[u8], latitude: &[u8]) -> Result<Self> {
         let (longitude, latitude) = (longitude.float()?, latitude.float()?);
         if longitude.abs() > LONGITUDE_MAX || latitude.abs() > LATITUDE_MAX {
@@ -66,7 +66,7 @@ impl Place {
     pub(super) fn geohash(self) -> Vec<u8> {
         const LETTERS: &[u8] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = interleaved(step_of(self.longitude, LONGITUDE_MAX), step_of(self.latitude, 90.0));
-        let letters = (1..=10).map(|place| LETTERS[(bits >> (2 * BITS - 5 * place)) as usize % 32]);
+        let letters = (1..=10).map(|point| LETTERS[(bits >> (2 * BITS - 5 * point)) as usize % 32]);
         letters.chain([b'0']).collect()
     }
 
@@ -88,23 +88,23 @@ impl Place {
 
 impl Area {
     /// How far a place is from the centre, if it lies inside.
-    pub(super) fn distance(self, centre: Place, place: Place) -> Option<f64> {
-        let metres = centre.metres_to(place);
-        let corner = Place {
+    pub(super) fn distance(self, centre: Coordinates, point: Coordinates) -> Option<f64> {
+        let metres = centre.metres_to(point);
+        let corner = Coordinates {
             longitude: centre.longitude,
-            ..place
+            ..point
         };
         let is_inside = match self {
             Self::Circle { radius } => metres <= radius,
             Self::Rectangle { width, height } => {
-                corner.metres_to(centre) <= height / 2.0 && corner.metres_to(place) <= width / 2.0
+                corner.metres_to(centre) <= height / 2.0 && corner.metres_to(point) <= width / 2.0
             }
         };
         is_inside.then_some(metres)
     }
 
     /// The scores of a few cells that cover it.
-    pub(super) fn scores(self, centre: Place) -> Vec<Range<u64>> {
+    pub(super) fn scores(self, centre: Coordinates) -> Vec<Range<u64>> {
         let (east, north) = match self {
             Self::Circle { radius } => (radius / RADIUS, radius / RADIUS),
             Self::Rectangle { width, height } => (width / 2.0 / RADIUS, height / 2.0 / RADIUS),

@@ -15,7 +15,7 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-use coordinates::Place;
+use coordinates::Coordinates;
 use search::{Form, search};
 
 #[rustfmt::skip]
@@ -34,31 +34,31 @@ pub(crate) const SPECS: &[Spec] = &[
 
 async fn geoadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let is_option = |word: &&Bytes| ["nx", "xx", "ch"].iter().any(|name| word.is(name));
-    let (front, places) = words.split_at(2 + words[2..].iter().take_while(is_option).count());
+    let (front, points) = words.split_at(2 + words[2..].iter().take_while(is_option).count());
     let has = |name| front[2..].iter().any(|word| word.is(name));
-    let ((places @ [_, ..], []), false) = (places.as_chunks(), has("nx") && has("xx")) else {
+    let ((points @ [_, ..], []), false) = (points.as_chunks(), has("nx") && has("xx")) else {
         return Err(Error::SYNTAX);
     };
     let mut scored = front.to_vec();
-    for [longitude, latitude, member] in places {
+    for [longitude, latitude, member] in points {
         tx.work(1).await;
         scored.extend([
-            Place::parse(longitude, latitude)?.score().to_string().into(),
+            Coordinates::parse(longitude, latitude)?.score().to_string().into(),
             member.clone(),
         ]);
     }
     zadd(tx, &scored, 0).await
 }
 
-async fn place_of(set: &mut Collection<'_>, member: &[u8]) -> Result<Option<Place>> {
-    Ok(set.find(member).await?.score().map(Place::of_score))
+async fn coordinates_of(set: &mut Collection<'_>, member: &[u8]) -> Result<Option<Coordinates>> {
+    Ok(set.find(member).await?.score().map(Coordinates::of_score))
 }
 
-async fn each(tx: &Tx, words: &[Bytes], show: fn(Option<Place>) -> Reply) -> Result<Reply> {
+async fn each(tx: &Tx, words: &[Bytes], show: fn(Option<Coordinates>) -> Reply) -> Result<Reply> {
     let (mut set, mut replies) = (Collection::open(tx, &words[1], SortedSet).await?, Vec::new());
     for member in &words[2..] {
         tx.hold(size_of::<[Reply; 2]>())?;
-        replies.push(show(place_of(&mut set, member).await?));
+        replies.push(show(coordinates_of(&mut set, member).await?));
     }
     Ok(Reply::Array(replies))
 }
@@ -70,9 +70,9 @@ async fn geodist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         _ => return Err(Error::SYNTAX),
     };
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
-    let ends = place_of(&mut set, &words[2])
+    let ends = coordinates_of(&mut set, &words[2])
         .await?
-        .zip(place_of(&mut set, &words[3]).await?);
+        .zip(coordinates_of(&mut set, &words[3]).await?);
     Ok(ends.map_or(Reply::Nil, |(from, to)| distance(from.metres_to(to) / unit)))
 }
 
@@ -86,10 +86,10 @@ fn distance(units: f64) -> Reply {
     Reply::bulk(format!("{units:.4}"))
 }
 
-fn position(place: Place) -> Reply {
-    Reply::Array(vec![Reply::Double(place.longitude), Reply::Double(place.latitude)])
+fn position(point: Coordinates) -> Reply {
+    Reply::Array(vec![Reply::Double(point.longitude), Reply::Double(point.latitude)])
 }
 
-fn geohash(place: Place) -> Reply {
-    Reply::bulk(place.geohash())
+fn geohash(point: Coordinates) -> Reply {
+    Reply::bulk(point.geohash())
 }

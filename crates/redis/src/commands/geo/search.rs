@@ -5,8 +5,8 @@ use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, Side, order_of, score_of};
 use crate::commands::arguments::End;
-use crate::commands::geo::coordinates::{Area, Place};
-use crate::commands::geo::{distance, metres_of, place_of, position};
+use crate::commands::geo::coordinates::{Area, Coordinates};
+use crate::commands::geo::{coordinates_of, distance, metres_of, position};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
@@ -23,23 +23,36 @@ pub(super) enum Form {
 }
 
 enum Centre<'a> {
-    Position(Place),
+    Position(Coordinates),
     Member(&'a Bytes),
 }
 
 #[derive(Default)]
 struct Query<'a> {
     centre: Option<Centre<'a>>,
-    /// With the metres of its unit.
-    area: Option<(Area, f64)>,
+    area: Option<SearchArea>,
     first: Option<End>,
     count: Option<usize>,
     /// The first that are found will do.
     is_any: bool,
-    /// WITHDIST, WITHHASH and WITHCOORD.
-    shows: [bool; 3],
+    shows: Details,
     target: Option<&'a Bytes>,
     stores_distance: bool,
+}
+
+#[derive(Clone, Copy)]
+struct SearchArea {
+    area: Area,
+    /// The length of the unit in which the command has given the area, and wants its distances.
+    unit_metres: f64,
+}
+
+/// What the reply says about each match beside its name: WITHDIST, WITHHASH and WITHCOORD.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Details {
+    distance: bool,
+    hash: bool,
+    coordinates: bool,
 }
 
 struct Match {
@@ -62,23 +75,15 @@ pub(super) async fn search(tx: &Tx, words: &[Bytes], form: Form) -> Result<Reply
         .centre
         .as_ref()
         .ok_or_else(|| missing("FROMMEMBER or FROMLONLAT"))?;
-    let (area, unit) = query.area.ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
+    let area = query.area.ok_or_else(|| missing("BYRADIUS and BYBOX"))?;
     let centre = match centre {
-        Centre::Position(place) => *place,
-        Centre::Member(_) if !set.exists() => Place::default(),
-        Centre::Member(member) => {
-            (place_of(&mut set, member).await?).ok_or(Error::fixed("ERR could not decode requested zset member"))?
-        }
+        Centre::Position(point) => *point,
+        Centre::Member(_) if !set.exists() => Coordinates::default(),
+        Centre::Member(member) => (coordinates_of(&mut set, member).await?)
+            .ok_or(Error::fixed("ERR could not decode requested zset member"))?,
     };
     let count = query.count.unwrap_or(usize::MAX);
-    let mut found = find(
-        &mut set,
-        centre,
-        area,
-        unit,
-        if query.is_any { count } else { usize::MAX },
-    )
-    .await?;
+    let mut found = find(&mut set, centre, area, if query.is_any { count } else { usize::MAX }).await?;
     tx.work(found.len() / 8).await;
     match query
         .first
@@ -97,19 +102,20 @@ pub(super) async fn search(tx: &Tx, words: &[Bytes], form: Form) -> Result<Reply
     }
 }
 
-async fn find(set: &mut Collection<'_>, centre: Place, area: Area, unit: f64, count: usize) -> Result<Vec<Match>> {
+async fn find(set: &mut Collection<'_>, centre: Coordinates, within: SearchArea, count: usize) -> Result<Vec<Match>> {
+    let SearchArea { area, unit_metres } = within;
     let mut found = Vec::new();
     for scores in area.scores(centre) {
         let [from, to] = [scores.start, scores.end].map(|score| Side::Before.of_order(order_of(score as f64)));
         for rank in set.between(&from, &to).await? {
             let entry = set.sequence.at(rank).await?;
             let score = score_of(entry.order);
-            if let Some(metres) = area.distance(centre, Place::of_score(score)) {
+            if let Some(metres) = area.distance(centre, Coordinates::of_score(score)) {
                 set.tx.hold(size_of::<[Reply; 4]>())?;
                 found.push(Match {
                     member: set.parts.hold(&entry.key).await?,
                     score,
-                    distance: metres / unit,
+                    distance: metres / unit_metres,
                 });
             }
             if found.len() >= count {
@@ -139,18 +145,18 @@ async fn store(tx: &Tx, key: &Bytes, found: Vec<Match>, stores_distance: bool) -
 }
 
 impl Match {
-    fn reply(self, shows: [bool; 3]) -> Reply {
-        if shows == [false; 3] {
+    fn reply(self, shows: Details) -> Reply {
+        if shows == Details::default() {
             return Reply::Bulk(self.member);
         }
         let more = [
             distance(self.distance),
             Reply::Integer(self.score as i64),
-            position(Place::of_score(self.score)),
+            position(Coordinates::of_score(self.score)),
         ];
         let more = more
             .into_iter()
-            .zip(shows)
+            .zip([shows.distance, shows.hash, shows.coordinates])
             .filter_map(|(reply, is_shown)| is_shown.then_some(reply));
         Reply::Array([Reply::Bulk(self.member)].into_iter().chain(more).collect())
     }
@@ -166,7 +172,7 @@ impl<'a> Query<'a> {
                 &words[3..]
             }
             Form::Position => {
-                query.centre = Some(Centre::Position(Place::parse(&words[2], &words[3])?));
+                query.centre = Some(Centre::Position(Coordinates::parse(&words[2], &words[3])?));
                 query.area = Some(circle(&words[4], &words[5])?);
                 &words[6..]
             }
@@ -180,7 +186,7 @@ impl<'a> Query<'a> {
             let used = query.read_option(&name.shown().to_lowercase(), rest, form, may_name_target)?;
             rest = &rest[used..];
         }
-        if query.target.is_some() && query.shows != [false; 3] {
+        if query.target.is_some() && query.shows != Details::default() {
             let what = if form == Form::Store {
                 "GEOSEARCHSTORE"
             } else {
@@ -200,9 +206,9 @@ impl<'a> Query<'a> {
     fn read_option(&mut self, name: &str, words: &'a [Bytes], form: Form, may_name_target: bool) -> Result<usize> {
         let (needs_centre, needs_area) = (self.centre.is_none(), self.area.is_none());
         match (name, words) {
-            ("withdist", _) => self.shows[0] = true,
-            ("withhash", _) => self.shows[1] = true,
-            ("withcoord", _) => self.shows[2] = true,
+            ("withdist", _) => self.shows.distance = true,
+            ("withhash", _) => self.shows.hash = true,
+            ("withcoord", _) => self.shows.coordinates = true,
             ("any", _) => self.is_any = true,
             ("asc", _) => self.first = Some(End::Low),
             ("desc", _) => self.first = Some(End::High),
@@ -221,7 +227,7 @@ impl<'a> Query<'a> {
                 return Ok(1);
             }
             ("fromlonlat", [longitude, latitude, ..]) if needs_centre => {
-                self.centre = Some(Centre::Position(Place::parse(longitude, latitude)?));
+                self.centre = Some(Centre::Position(Coordinates::parse(longitude, latitude)?));
                 return Ok(2);
             }
             ("byradius", [radius, unit, ..]) if needs_area => {
@@ -242,26 +248,27 @@ fn length(word: &[u8], name: &str) -> Result<f64> {
     number::float(word).ok_or_else(|| Error::new(format!("ERR need numeric {name}")))
 }
 
-fn circle(radius: &[u8], unit: &[u8]) -> Result<(Area, f64)> {
+fn circle(radius: &[u8], unit: &[u8]) -> Result<SearchArea> {
     let radius = length(radius, "radius")?;
     if radius < 0.0 {
         return Err(Error::fixed("ERR radius cannot be negative"));
     }
-    metres_of(unit).map(|unit| (Area::Circle { radius: radius * unit }, unit))
+    let unit_metres = metres_of(unit)?;
+    let area = Area::Circle {
+        radius: radius * unit_metres,
+    };
+    Ok(SearchArea { area, unit_metres })
 }
 
-fn rectangle(width: &[u8], height: &[u8], unit: &[u8]) -> Result<(Area, f64)> {
+fn rectangle(width: &[u8], height: &[u8], unit: &[u8]) -> Result<SearchArea> {
     let (width, height) = (length(width, "width")?, length(height, "height")?);
     if width < 0.0 || height < 0.0 {
         return Err(Error::fixed("ERR height or width cannot be negative"));
     }
-    metres_of(unit).map(|unit| {
-        (
-            Area::Rectangle {
-                width: width * unit,
-                height: height * unit,
-            },
-            unit,
-        )
-    })
+    let unit_metres = metres_of(unit)?;
+    let area = Area::Rectangle {
+        width: width * unit_metres,
+        height: height * unit_metres,
+    };
+    Ok(SearchArea { area, unit_metres })
 }

@@ -8,7 +8,7 @@ use crate::backup::element::Element;
 use crate::backup::reading::all_elements;
 use crate::collection::Collection;
 use crate::commands::keys::expiry::{Deadline, Unit};
-use crate::commands::keys::generic::arrive;
+use crate::commands::keys::generic::put_whole_value;
 use crate::execution::flags::{GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -37,7 +37,8 @@ async fn dump(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn restore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (key, (may_replace, unit)) = (&words[1], options(&words[4..])?);
+    let key = &words[1];
+    let RestoreOptions { may_replace, unit } = options(&words[4..])?;
     if !may_replace && tx.head(key).await?.is_some() {
         return Err(Error::fixed("BUSYKEY Target key name already exists."));
     }
@@ -58,15 +59,21 @@ async fn restore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     tx.work(elements.len() / 4).await;
     build(tx, key, kind, elements, true).await?;
     let head = tx.head(key).await?.ok_or(Error::DAMAGED)?;
-    arrive(tx, key, &head).await?;
+    put_whole_value(tx, key, &head).await?;
     if let Some(deadline) = deadline {
         deadline.apply(tx, key, head).await?;
     }
     Ok(Reply::OK)
 }
 
-/// REPLACE, and how the ttl counts. IDLETIME and FREQ are only checked: the key counts as just written.
-fn options(mut words: &[Bytes]) -> Result<(bool, Unit)> {
+struct RestoreOptions {
+    may_replace: bool,
+    /// The ttl is in milliseconds from now or, with ABSTTL, since 1970.
+    unit: Unit,
+}
+
+/// IDLETIME and FREQ are checked and then ignored: the restored key counts as just written.
+fn options(mut words: &[Bytes]) -> Result<RestoreOptions> {
     let (mut may_replace, mut unit, mut has_use) = (false, Unit::of_command(b"px"), false);
     while let Some(name) = words.split_off_first() {
         if name.is("replace") {
@@ -89,5 +96,5 @@ fn options(mut words: &[Bytes]) -> Result<(bool, Unit)> {
             }
         }
     }
-    Ok((may_replace, unit))
+    Ok(RestoreOptions { may_replace, unit })
 }

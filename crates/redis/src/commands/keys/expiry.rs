@@ -116,29 +116,46 @@ pub(crate) fn invalid_time(words: &[Bytes]) -> Error {
     ))
 }
 
-/// Which of NX, XX, GT and LT are given.
-pub(crate) fn conditions(words: &[Bytes]) -> Result<[bool; 4]> {
-    let mut given = [false; 4];
-    for word in words {
-        let place = ["nx", "xx", "gt", "lt"].iter().position(|option| word.is(option));
-        given[place.ok_or_else(|| Error::new(format!("ERR Unsupported option {}", word.shown())))?] = true;
-    }
-    match given {
-        [true, xx, gt, lt] if xx || gt || lt => Err(Error::fixed(
-            "ERR NX and XX, GT or LT options at the same time are not compatible",
-        )),
-        [_, _, true, true] => Err(Error::fixed(
-            "ERR GT and LT options at the same time are not compatible",
-        )),
-        _ => Ok(given),
-    }
+/// Which of the options NX, XX, GT and LT a command has.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Conditions {
+    nx: bool,
+    xx: bool,
+    gt: bool,
+    lt: bool,
 }
 
-/// True if the conditions don't let `ms` replace an expiry.
-pub(crate) fn is_refused([nx, xx, gt, lt]: [bool; 4], ms: i64, old_ms: Option<u64>) -> bool {
-    match old_ms.map(|old_ms| i128::from(ms).cmp(&old_ms.into())) {
-        Some(order) => nx || (gt && order.is_le()) || (lt && order.is_ge()),
-        None => xx || gt,
+impl Conditions {
+    pub(crate) fn parse(words: &[Bytes]) -> Result<Self> {
+        let mut given = Self::default();
+        for word in words {
+            match word {
+                _ if word.is("nx") => given.nx = true,
+                _ if word.is("xx") => given.xx = true,
+                _ if word.is("gt") => given.gt = true,
+                _ if word.is("lt") => given.lt = true,
+                _ => return Err(Error::new(format!("ERR Unsupported option {}", word.shown()))),
+            }
+        }
+        if given.nx && (given.xx || given.gt || given.lt) {
+            Err(Error::fixed(
+                "ERR NX and XX, GT or LT options at the same time are not compatible",
+            ))
+        } else if given.gt && given.lt {
+            Err(Error::fixed(
+                "ERR GT and LT options at the same time are not compatible",
+            ))
+        } else {
+            Ok(given)
+        }
+    }
+
+    /// True if the conditions don't let `ms` replace the old expiry, which is `None` for a key or field without one.
+    pub(crate) fn refuse(self, ms: i64, old_ms: Option<u64>) -> bool {
+        match old_ms.map(|old_ms| i128::from(ms).cmp(&old_ms.into())) {
+            Some(order) => self.nx || (self.gt && order.is_le()) || (self.lt && order.is_ge()),
+            None => self.xx || self.gt,
+        }
     }
 }
 
@@ -152,19 +169,19 @@ async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let ms = u64::try_from(words[1].integer()?)
         .ok()
         .filter(|ms| *ms <= EXPIRY_HELD_MS_MAX);
-    tx.check_members("holding expiry")?;
+    tx.check_upgraded("holding expiry")?;
     tx.hold_expiry(ms.ok_or_else(too_long)?)?;
     Ok(Reply::OK)
 }
 
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let conditions = conditions(&words[3..])?;
+    let conditions = Conditions::parse(&words[3..])?;
     let unit = Unit::of_command(&words[0]);
     let ms = unit.parse(tx, words, 2)?;
     let Some(head) = tx.head(&words[1]).await? else {
         return Ok(Reply::flag(false));
     };
-    let is_refused = is_refused(conditions, ms, head.expiry.map(|old| unit.measure(tx, old)));
+    let is_refused = conditions.refuse(ms, head.expiry.map(|old| unit.measure(tx, old)));
     if !is_refused {
         Deadline::new(tx, unit, ms).apply(tx, &words[1], head).await?;
     }

@@ -7,7 +7,7 @@ use torc_txn::{Head, Kind, Walk};
 
 use crate::blocking;
 use crate::collection::Collection;
-use crate::collection::trims::has_body_apart;
+use crate::collection::trims::has_external_body;
 use crate::commands::subcommands::{help, subcommand};
 use crate::execution::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
 use crate::execution::spec::{ALL, ONE, SECOND, Spec, TWO, spec};
@@ -77,10 +77,10 @@ async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if !tx.shares_ids(&words[1], &words[2]) {
         let copy = duplicate(tx, &words[1], head, &words[2]).await?;
         tx.remove(&words[1]).await?;
-        arrive_from(tx, &words[1], &words[2], &copy).await?;
+        put_copy(tx, &words[1], &words[2], &copy).await?;
     } else if words[1] != words[2] {
         tx.detach(&words[1], &head);
-        arrive(tx, &words[2], &head).await?;
+        put_whole_value(tx, &words[2], &head).await?;
     }
     Ok(Reply::OK)
 }
@@ -114,7 +114,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Ok(Reply::flag(false));
     }
     let copy = duplicate(tx, &words[1], head, &words[2]).await?;
-    arrive_from(tx, &words[1], &words[2], &copy).await?;
+    put_copy(tx, &words[1], &words[2], &copy).await?;
     Ok(Reply::flag(true))
 }
 
@@ -123,7 +123,7 @@ async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Resu
     if let Some(expiry) = &mut head.expiry {
         expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
     }
-    if has_body_apart(&head) {
+    if has_external_body(&head) {
         let mut collection = Collection::open(tx, source, head.kind).await?;
         (head.id, head.body) = collection.duplicate(key).await?;
     } else if let Some(id) = &mut head.id {
@@ -136,9 +136,9 @@ async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Resu
     Ok(head)
 }
 
-/// [`arrive`] for the copy of a key that may lie in another group.
-async fn arrive_from(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
-    arrive(tx, key, head).await?;
+/// [`put_whole_value`] for the copy of a key that may lie in another group.
+async fn put_copy(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
+    put_whole_value(tx, key, head).await?;
     if head.kind == Kind::Hash {
         Box::pin(Collection::retime_fields(tx, source, key)).await?;
     }
@@ -146,7 +146,7 @@ async fn arrive_from(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.
-pub(crate) async fn arrive(tx: &Tx, key: &Bytes, head: &Head) -> Result<()> {
+pub(crate) async fn put_whole_value(tx: &Tx, key: &Bytes, head: &Head) -> Result<()> {
     blocking::wake(tx, head.kind, key);
     tx.put_head(key, head).await?;
     if head.kind == Kind::Hash {

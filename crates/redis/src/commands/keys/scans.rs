@@ -42,15 +42,22 @@ struct Listing<'a> {
     has_met_expired: bool,
 }
 
+struct PageEnd {
+    /// The cursor at which the next page begins.
+    next: u64,
+    /// How many keys this page and the earlier ones have examined.
+    seen: u32,
+}
+
 impl Listing<'_> {
     /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
-    async fn go_on(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
+    async fn advance(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
         if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
             return Ok(0);
         }
         let (mut next, mut seen) = (cursor, 0);
         loop {
-            (next, seen) = self.read_page(tx, next, seen, count).await?;
+            PageEnd { next, seen } = self.read_page(tx, next, seen, count).await?;
             let done = SlotRange {
                 first: (cursor / PLACES_OF_SLOT) as u16,
                 end: (next / PLACES_OF_SLOT) as u16,
@@ -65,7 +72,7 @@ impl Listing<'_> {
     }
 
     /// Answers the place at which the page ends, and how many of `count` keys have been seen by then.
-    async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<(u64, u32)> {
+    async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<PageEnd> {
         let (mut start, end) = tx.heads_from(cursor);
         let records_max = count - seen + 1;
         loop {
@@ -85,11 +92,11 @@ impl Listing<'_> {
                     && (place < next || next == cursor)
                 {
                     seen += 1;
-                    self.look_at(tx, &key, record).await?;
+                    self.add_if_matching(tx, &key, record).await?;
                 }
             }
             if next > cursor {
-                return Ok((next, seen));
+                return Ok(PageEnd { next, seen });
             }
         }
     }
@@ -103,7 +110,7 @@ impl Listing<'_> {
         places.find(|place| *place > after)
     }
 
-    async fn look_at(&mut self, tx: &Tx, key: &[u8], record: &Bytes) -> Result<()> {
+    async fn add_if_matching(&mut self, tx: &Tx, key: &[u8], record: &Bytes) -> Result<()> {
         if let Some(pattern) = self.pattern
             && !tx.matches(pattern, key).await
         {
@@ -139,7 +146,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
     listing.ends_at_expired_after = tx.is_passing().then_some(cursor);
     let next = listing
-        .go_on(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
+        .advance(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
         .await?;
     Ok(Reply::Array(vec![
         Reply::bulk(next.to_string()),
@@ -155,7 +162,7 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     };
     let mut cursor = 0;
     loop {
-        cursor = listing.go_on(tx, cursor, PAGE_RECORDS_MAX).await?;
+        cursor = listing.advance(tx, cursor, PAGE_RECORDS_MAX).await?;
         if cursor == 0 {
             return Ok(Reply::Array(listing.found));
         }
@@ -168,7 +175,7 @@ async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     for mut cursor in [tx.random() % PLACES, 0] {
         while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {
             pages += 1;
-            cursor = listing.go_on(tx, cursor, RANDOM_AMONG).await?;
+            cursor = listing.advance(tx, cursor, RANDOM_AMONG).await?;
             if cursor == 0 {
                 break;
             }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::dispatch;
 use crate::execution::flags::NO_SCRIPT;
 use crate::execution::tx::Tx;
-use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
+use crate::interpreter::{End, Flags, Function, Goal, Slice, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
@@ -87,26 +87,27 @@ impl<'a> Invocation<'a> {
             seed: tx.random(),
             caller: tx.caller(),
         };
-        Ok(drive(tx, task, is_read_only).await?.0)
+        Ok(drive(tx, task, is_read_only).await?.reply)
     }
 }
 
 /// Compiles a script, or finds the functions of a library.
 pub(crate) async fn examine(tx: &Tx, goal: Goal, text: Bytes) -> Result<Vec<Function>> {
-    Ok(drive(
-        tx,
-        Task {
-            goal,
-            text,
-            ..Task::default()
-        },
-        true,
-    )
-    .await?
-    .1)
+    let task = Task {
+        goal,
+        text,
+        ..Task::default()
+    };
+    Ok(drive(tx, task, true).await?.functions)
 }
 
-async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Function>)> {
+/// What a task has produced. Only [`Goal::Register`] produces functions, and its reply is nil.
+struct Finished {
+    reply: Reply,
+    functions: Vec<Function>,
+}
+
+async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
     let work_max = if task.goal == Goal::Register {
         REGISTER_WORK_MAX
     } else {
@@ -120,17 +121,27 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Fu
     ))?;
     let (mut reply, mut all_work) = (None, 0);
     while all_work < work_max {
-        let (stop, work) = script.go_on(reply.take());
-        all_work += work;
-        tx.work(work).await;
+        let Slice { stop, work_us } = script.advance(reply.take());
+        all_work += work_us;
+        tx.work(work_us).await;
         match stop {
             Stop::Pause => {}
             Stop::Command(words) => match admit(tx, &words, is_read_only) {
                 Ok(()) => reply = Some(dispatch::call(tx, &words).await),
                 Err(error) => reply = Some(error.into()),
             },
-            Stop::End(End::Returned(reply)) => return Ok((reply, Vec::new())),
-            Stop::End(End::Registered(functions)) => return Ok((Reply::Nil, functions)),
+            Stop::End(End::Returned(reply)) => {
+                return Ok(Finished {
+                    reply,
+                    functions: Vec::new(),
+                });
+            }
+            Stop::End(End::Registered(functions)) => {
+                return Ok(Finished {
+                    reply: Reply::Nil,
+                    functions,
+                });
+            }
             Stop::End(End::Failed(error)) => return Err(Error::new(error.replace(['\r', '\n'], " "))),
         }
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::collection::Collection;
 use crate::collection::groups::{Consumer, Group, Pending};
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::commands::arguments::End;
 use crate::commands::streams::groups::open;
 use crate::commands::streams::read::{bound, entry, rank_of};
@@ -15,7 +15,7 @@ use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
 /// XAUTOCLAIM looks at so many pending entries for each one that it may take, as in Redis.
-const LOOKS_PER_CLAIM: i64 = 10;
+const ATTEMPTS_PER_CLAIM: i64 = 10;
 
 /// A consumer that takes entries over.
 struct Claim<'a> {
@@ -110,7 +110,7 @@ async fn summary(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 pub(crate) async fn xclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut claim = Claim::begin(tx, words).await?;
-    let ids = Vec::from_iter(words[5..].iter().map_while(|word| Id::parse(word, 0).ok()));
+    let ids = Vec::from_iter(words[5..].iter().map_while(|word| StreamId::parse(word, 0).ok()));
     let (mut options, mut is_forced, now_ms) = (&words[5 + ids.len()..], false, tx.moment().wall_ms);
     while let Some(name) = options.split_off_first() {
         let upper = name.shown().to_uppercase();
@@ -128,7 +128,7 @@ pub(crate) async fn xclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             "TIME" => claim.delivered_ms = natural(value()?)?.unwrap_or(now_ms).min(now_ms),
             "RETRYCOUNT" => claim.deliveries = natural(value()?)?,
             "LASTID" => {
-                claim.group.last = claim.group.last.max(Id::parse(value()?, 0)?);
+                claim.group.last = claim.group.last.max(StreamId::parse(value()?, 0)?);
                 claim.stream.put_group(&claim.group).await?;
             }
             _ => return Err(unknown(name)),
@@ -171,20 +171,20 @@ pub(crate) async fn xautoclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         is_ids_only,
         ..Claim::begin(tx, words).await?
     };
-    let (mut looks, mut deleted) = (count * LOOKS_PER_CLAIM, Vec::new());
+    let (mut attempts, mut deleted) = (count * ATTEMPTS_PER_CLAIM, Vec::new());
     let next = loop {
-        let Some(id) = from else { break Id(0) };
+        let Some(id) = from else { break StreamId(0) };
         let Some(pending) = claim
             .stream
             .next_pending(&claim.group, claim.group.pending(), id)
             .await?
         else {
-            break Id(0);
+            break StreamId(0);
         };
-        if looks == 0 || claim.taken.len() + deleted.len() >= count as usize {
+        if attempts == 0 || claim.taken.len() + deleted.len() >= count as usize {
             break pending.id;
         }
-        (looks, from) = (looks - 1, pending.id.next());
+        (attempts, from) = (attempts - 1, pending.id.next());
         match rank_of(&mut claim.stream, pending.id).await? {
             Some(rank) if claim.is_due(&pending) => claim.take(rank, pending.id, pending.deliveries).await?,
             Some(_) => {}
@@ -230,7 +230,7 @@ impl<'a> Claim<'a> {
     }
 
     /// Takes the entry at a rank of the stream, which was delivered so often before.
-    async fn take(&mut self, rank: u64, id: Id, before: u64) -> Result<()> {
+    async fn take(&mut self, rank: u64, id: StreamId, before: u64) -> Result<()> {
         let deliveries = self
             .deliveries
             .unwrap_or(before.saturating_add((!self.is_ids_only).into()));
@@ -241,7 +241,7 @@ impl<'a> Claim<'a> {
         let reply = if self.is_ids_only {
             id.reply()
         } else {
-            entry(&mut self.stream, rank).await?.1
+            entry(&mut self.stream, rank).await?.reply
         };
         self.taken.push(reply);
         Ok(())

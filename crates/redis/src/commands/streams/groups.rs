@@ -6,9 +6,9 @@ use torc_txn::Kind::Stream;
 use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::groups::{Consumer, Group};
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::commands::streams::info::Counts;
-use crate::commands::streams::read::{Request, entry, rank_of};
+use crate::commands::streams::read::{ListedEntry, Request, entry, rank_of};
 use crate::commands::subcommands::{help, subcommand};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
@@ -46,7 +46,10 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let [_, _, key, group_name, rest @ ..] = words else {
         return Ok(help(HELP));
     };
-    let (may_create, entries_read) = options(name, rest.get(1..).unwrap_or_default())?;
+    let GroupOptions {
+        may_create,
+        entries_read,
+    } = options(name, rest.get(1..).unwrap_or_default())?;
     if tx.moment().is_full && name.starts_with("create") {
         return Err(Error::FULL);
     }
@@ -55,12 +58,12 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Err(NO_KEY);
     }
     let entries_read = entries_read.map(|count| count.min(stream.history.added));
-    let newest = Id(stream.serial);
+    let newest = StreamId(stream.serial);
     let last = || match &rest[0][..] {
         b"$" => Ok(newest),
-        b"-" if name == "setid" => Ok(Id(0)),
-        b"+" if name == "setid" => Ok(Id::MAX),
-        id => Id::parse(id, 0),
+        b"-" if name == "setid" => Ok(StreamId(0)),
+        b"+" if name == "setid" => Ok(StreamId::MAX),
+        id => StreamId::parse(id, 0),
     };
     let reply = match (name, stream.group(group_name).await?) {
         ("create", None) => stream
@@ -89,8 +92,14 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(reply)
 }
 
-/// MKSTREAM and ENTRIESREAD.
-fn options(subcommand: &str, mut words: &[Bytes]) -> Result<(bool, Option<u64>)> {
+/// The options of XGROUP CREATE and SETID.
+struct GroupOptions {
+    /// MKSTREAM: a missing stream is created.
+    may_create: bool,
+    entries_read: Option<u64>,
+}
+
+fn options(subcommand: &str, mut words: &[Bytes]) -> Result<GroupOptions> {
     let (mut may_create, mut entries_read) = (false, None);
     while let Some(name) = words.split_off_first() {
         if name.is("mkstream") && subcommand == "create" {
@@ -104,7 +113,10 @@ fn options(subcommand: &str, mut words: &[Bytes]) -> Result<(bool, Option<u64>)>
             return Err(Error::SYNTAX);
         }
     }
-    Ok((may_create, entries_read))
+    Ok(GroupOptions {
+        may_create,
+        entries_read,
+    })
 }
 
 pub(super) fn no_group(key: &[u8], group: &[u8]) -> Error {
@@ -147,7 +159,7 @@ pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         let entries = match &id[..] {
             b">" => deliver(&mut stream, &mut group, &mut consumer, &request).await?,
             b"$" => return Err(NO_NEWEST),
-            id => Some(deliver_again(&mut stream, &group, &consumer, Id::parse(id, 0)?, request.count).await?),
+            id => Some(deliver_again(&mut stream, &group, &consumer, StreamId::parse(id, 0)?, request.count).await?),
         };
         if entries.is_some() || request.wait_ms.is_none() || now_ms.abs_diff(consumer.seen_ms) >= SEEN_MS {
             consumer.seen_ms = now_ms;
@@ -173,7 +185,7 @@ async fn deliver(
     }
     let (mut entries, counts, now_ms) = (Vec::new(), Counts::of(stream).await?, stream.tx.moment().wall_ms);
     for rank in newer.take(request.count as usize) {
-        let (id, reply) = entry(stream, rank).await?;
+        let ListedEntry { id, reply } = entry(stream, rank).await?;
         (group.entries_read, group.last) = (counts.read_after(group, id), id);
         if !request.is_unacknowledged {
             stream.assign(group, consumer, id, now_ms, 1).await?;
@@ -190,7 +202,7 @@ async fn deliver_again(
     stream: &mut Collection<'_>,
     group: &Group,
     consumer: &Consumer,
-    mut after: Id,
+    mut after: StreamId,
     count: u64,
 ) -> Result<Vec<Reply>> {
     let (mut entries, now_ms) = (Vec::new(), stream.tx.moment().wall_ms);
@@ -199,7 +211,7 @@ async fn deliver_again(
     {
         after = pending.id;
         if let Some(rank) = rank_of(stream, after).await? {
-            entries.push(entry(stream, rank).await?.1);
+            entries.push(entry(stream, rank).await?.reply);
             stream
                 .assign(group, consumer, after, now_ms, pending.deliveries.saturating_add(1))
                 .await?;
@@ -215,7 +227,7 @@ pub(crate) async fn xack(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (mut stream, mut count) = (Collection::open(tx, &words[1], Stream).await?, 0);
     if let Some(group) = stream.group(&words[2]).await? {
         for word in &words[3..] {
-            count += u64::from(stream.acknowledge(&group, Id::parse(word, 0)?).await?);
+            count += u64::from(stream.acknowledge(&group, StreamId::parse(word, 0)?).await?);
         }
     }
     stream.save().await.map(|_| Reply::unsigned(count))

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use torc_txn::Kind::Stream;
 
 use crate::collection::Collection;
-use crate::collection::groups::{Group, List};
-use crate::collection::stream_id::Id;
+use crate::collection::groups::{Group, RowList};
+use crate::collection::stream_id::StreamId;
 use crate::commands::arguments::unless_zero;
 use crate::commands::streams::claims::row;
 use crate::commands::streams::groups::no_group;
@@ -29,9 +29,9 @@ const FULL_COUNT: u64 = 10;
 pub(super) struct Counts {
     length: u64,
     added: u64,
-    first: Id,
-    last: Id,
-    deleted_max: Id,
+    first: StreamId,
+    last: StreamId,
+    deleted_max: StreamId,
 }
 
 impl Counts {
@@ -40,13 +40,13 @@ impl Counts {
             length: stream.len(),
             added: stream.history.added,
             first: first_id(stream).await?,
-            last: Id(stream.serial),
-            deleted_max: Id(stream.history.deleted_max),
+            last: StreamId(stream.serial),
+            deleted_max: StreamId(stream.history.deleted_max),
         })
     }
 
     /// How many entries a group has read once it delivers its next one.
-    pub(super) fn read_after(&self, group: &Group, next: Id) -> Option<u64> {
+    pub(super) fn read_after(&self, group: &Group, next: StreamId) -> Option<u64> {
         match group.entries_read {
             Some(read) if group.last >= self.first && !self.has_gaps_from(group.last) => Some(read.saturating_add(1)),
             _ => self.added_upto(next),
@@ -62,12 +62,12 @@ impl Counts {
         }
     }
 
-    fn has_gaps_from(&self, id: Id) -> bool {
-        self.deleted_max > Id(0) && self.deleted_max >= id
+    fn has_gaps_from(&self, id: StreamId) -> bool {
+        self.deleted_max > StreamId(0) && self.deleted_max >= id
     }
 
-    fn added_upto(&self, id: Id) -> Option<u64> {
-        if id > Id(0) && id < self.deleted_max {
+    fn added_upto(&self, id: StreamId) -> Option<u64> {
+        if id > StreamId(0) && id < self.deleted_max {
             None
         } else if id == self.last {
             Some(self.added)
@@ -127,14 +127,14 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
         fields.push(("entries", entries(stream, 0..length.min(count)).await?));
         fields.push(("groups", groups(stream, full).await?));
     } else {
-        fields.push(("groups", Reply::unsigned(stream.count_of(List::GROUPS).await?)));
+        fields.push(("groups", Reply::unsigned(stream.count_of(RowList::GROUPS).await?)));
         for (name, rank) in [("first-entry", 0), ("last-entry", length.saturating_sub(1))] {
             fields.push((
                 name,
                 if length == 0 {
                     Reply::Nil
                 } else {
-                    entry(stream, rank).await?.1
+                    entry(stream, rank).await?.reply
                 },
             ));
         }
@@ -144,7 +144,7 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
 
 async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply> {
     let (counts, mut described) = (Counts::of(stream).await?, Vec::new());
-    for rank in stream.listed(List::GROUPS, &Bytes::new()).await? {
+    for rank in stream.listed(RowList::GROUPS, &Bytes::new()).await? {
         let group = stream.group_at(rank).await?;
         let pending_count = Reply::unsigned(stream.count_of(group.pending()).await?);
         let mut fields = vec![("name", Reply::Bulk(group.name.clone()))];
@@ -193,7 +193,7 @@ async fn consumers(stream: &mut Collection<'_>, group: &Group, full: Option<u64>
 }
 
 /// The rows of a consumer's own list don't name it.
-async fn pending(stream: &mut Collection<'_>, group: &Group, list: List, count: u64) -> Result<Reply> {
+async fn pending(stream: &mut Collection<'_>, group: &Group, list: RowList, count: u64) -> Result<Reply> {
     let mut rows = Vec::new();
     for rank in stream.listed(list, &Bytes::new()).await?.take(count as usize) {
         let pending = stream.pending_at(group, rank).await?;

@@ -7,7 +7,7 @@ use torc_txn::limits::ITEM_BYTES;
 
 use crate::blocking;
 use crate::collection::Collection;
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::commands::arguments::{End, unless_zero, wait_ms};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
@@ -67,7 +67,7 @@ pub(crate) async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
                      option.",
                 ));
             }
-            id => stream.sequence.rank(&Id::parse(id, 0)?.after()).await?,
+            id => stream.sequence.rank(&StreamId::parse(id, 0)?.after()).await?,
         };
         let newer = first..stream.len();
         if !newer.is_empty() {
@@ -82,7 +82,7 @@ pub(crate) async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 pub(crate) async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     match stream.len().checked_sub(1) {
-        Some(last) => Ok(Id::of(&stream.sequence.at(last).await?)?.reply()),
+        Some(last) => Ok(StreamId::of(&stream.sequence.at(last).await?)?.reply()),
         None => Ok(Reply::bulk("0")),
     }
 }
@@ -144,49 +144,55 @@ impl<'a> Request<'a> {
 }
 
 /// The id at one end of a range.
-pub(super) fn bound(word: &[u8], end: End) -> Result<Id> {
+pub(super) fn bound(word: &[u8], end: End) -> Result<StreamId> {
     let (sequence, inward, error) = match end {
         End::Low => (0, 1, "ERR invalid start ID for the interval"),
         End::High => (u64::MAX, -1, "ERR invalid end ID for the interval"),
     };
     match word {
-        b"-" => Ok(Id(0)),
-        b"+" => Ok(Id::MAX),
-        [b'(', id @ ..] => Id::parse(id, sequence)?
+        b"-" => Ok(StreamId(0)),
+        b"+" => Ok(StreamId::MAX),
+        [b'(', id @ ..] => StreamId::parse(id, sequence)?
             .0
             .checked_add_signed(inward)
-            .map(Id)
+            .map(StreamId)
             .ok_or(Error::fixed(error)),
-        id => Id::parse(id, sequence),
+        id => StreamId::parse(id, sequence),
     }
 }
 
 /// The rank of the entry with this id.
-pub(super) async fn rank_of(stream: &mut Collection<'_>, id: Id) -> Result<Option<u64>> {
+pub(super) async fn rank_of(stream: &mut Collection<'_>, id: StreamId) -> Result<Option<u64>> {
     Ok(stream.between(&id.before(), &id.after()).await?.next())
 }
 
 /// The id of the oldest entry, or 0.
-pub(super) async fn first_id(stream: &mut Collection<'_>) -> Result<Id> {
+pub(super) async fn first_id(stream: &mut Collection<'_>) -> Result<StreamId> {
     if stream.len() == 0 {
-        Ok(Id(0))
+        Ok(StreamId(0))
     } else {
-        Id::of(&stream.sequence.at(0).await?)
+        StreamId::of(&stream.sequence.at(0).await?)
     }
 }
 
 pub(super) async fn entries(stream: &mut Collection<'_>, ranks: impl Iterator<Item = u64>) -> Result<Reply> {
     let mut entries = Vec::new();
     for rank in ranks {
-        entries.push(entry(stream, rank).await?.1);
+        entries.push(entry(stream, rank).await?.reply);
     }
     Ok(Reply::Array(entries))
 }
 
-/// The entry at a rank, for a reply.
-pub(super) async fn entry(stream: &mut Collection<'_>, rank: u64) -> Result<(Id, Reply)> {
+pub(super) struct ListedEntry {
+    pub id: StreamId,
+    /// The id and the fields, as XRANGE lists them.
+    pub reply: Reply,
+}
+
+/// Reads the stream's entry at a rank, and counts it against the command's memory.
+pub(super) async fn entry(stream: &mut Collection<'_>, rank: u64) -> Result<ListedEntry> {
     let entry = stream.sequence.at(rank).await?;
-    let (id, packed) = (Id::of(&entry)?, stream.parts.hold(&entry.value).await?);
+    let (id, packed) = (StreamId::of(&entry)?, stream.parts.hold(&entry.value).await?);
     let (mut reader, mut fields) = (Reader::new(&packed), Vec::new());
     stream.tx.hold(2 * ITEM_BYTES)?;
     while !reader.is_empty() {
@@ -194,5 +200,6 @@ pub(super) async fn entry(stream: &mut Collection<'_>, rank: u64) -> Result<(Id,
         fields.push(Reply::Bulk(reader.bytes().ok_or(Error::DAMAGED)?));
     }
     stream.tx.work(fields.len() / 16).await;
-    Ok((id, Reply::Array(vec![id.reply(), Reply::Array(fields)])))
+    let reply = Reply::Array(vec![id.reply(), Reply::Array(fields)]);
+    Ok(ListedEntry { id, reply })
 }

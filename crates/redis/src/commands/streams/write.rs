@@ -8,7 +8,7 @@ use torc_txn::codec::put_bytes;
 
 use crate::blocking;
 use crate::collection::Collection;
-use crate::collection::stream_id::Id;
+use crate::collection::stream_id::StreamId;
 use crate::commands::arguments::unless_zero;
 use crate::commands::streams::read::rank_of;
 use crate::execution::tx::Tx;
@@ -35,7 +35,7 @@ struct Options {
 #[derive(Clone, Copy)]
 enum Kept {
     Newest(u64),
-    From(Id),
+    From(StreamId),
 }
 
 pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -47,14 +47,14 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     options.check()?;
     let allowed = allowed.filter(|_| rest.len() >= 3 && rest.len() % 2 == 1);
     let allowed = allowed.ok_or_else(|| Error::arity("xadd"))?;
-    if *allowed.end() == Id(0) {
+    if *allowed.end() == StreamId(0) {
         return Err(Error::fixed("ERR The ID specified in XADD must be greater than 0-0"));
     }
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     if options.must_exist && !stream.exists() {
         return Ok(Reply::Nil);
     }
-    let id = Id(stream.serial.checked_add(1).ok_or(NO_ID_LEFT)?).max(*allowed.start());
+    let id = StreamId(stream.serial.checked_add(1).ok_or(NO_ID_LEFT)?).max(*allowed.start());
     if !allowed.contains(&id) {
         return Err(ID_TOO_LOW);
     }
@@ -95,7 +95,7 @@ pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
     let before = stream.len();
     for word in &words[2..] {
-        let id = Id::parse(word, 0)?;
+        let id = StreamId::parse(word, 0)?;
         if let Some(rank) = rank_of(&mut stream, id).await? {
             stream.remove_at(rank).await?;
             stream.history.deleted_max = stream.history.deleted_max.max(id.0);
@@ -106,14 +106,14 @@ pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let refuse = |why: &str| Err(Error::new(format!("ERR The {why}")));
-    let (id, mut added, mut deleted_max) = (Id::parse(&words[2], 0)?, None, Id(0));
+    let (id, mut added, mut deleted_max) = (StreamId::parse(&words[2], 0)?, None, StreamId(0));
     for option in words[3..].chunks(2) {
         match option {
             [name, count] if name.is("entriesadded") => {
                 let negative = |_| Error::fixed("ERR entries_added must be positive");
                 added = Some(u64::try_from(count.integer()?).map_err(negative)?);
             }
-            [name, id] if name.is("maxdeletedid") => deleted_max = Id::parse(id, 0)?,
+            [name, id] if name.is("maxdeletedid") => deleted_max = StreamId::parse(id, 0)?,
             _ => return Err(Error::SYNTAX),
         }
     }
@@ -131,7 +131,7 @@ pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return refuse("entries_added specified in XSETID is smaller than the target stream length");
     }
     stream.history.added = added.unwrap_or(stream.history.added);
-    if deleted_max > Id(0) {
+    if deleted_max > StreamId(0) {
         stream.history.deleted_max = deleted_max.0;
     }
     (stream.serial, stream.sequence.is_changed) = (id.0, true);
@@ -139,11 +139,11 @@ pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// The ids that `*`, `ms-*` or a whole id leaves to choose from.
-fn allowed_ids(word: &[u8], wall_ms: u64) -> Result<RangeInclusive<Id>> {
+fn allowed_ids(word: &[u8], wall_ms: u64) -> Result<RangeInclusive<StreamId>> {
     match word {
-        b"*" => Ok(Id::new(wall_ms, 0)..=Id::MAX),
-        [ms @ .., b'-', b'*'] => Id::half(ms).map(|ms| Id::new(ms, 0)..=Id::new(ms, u64::MAX)),
-        _ => Id::parse(word, 0).map(|id| id..=id),
+        b"*" => Ok(StreamId::new(wall_ms, 0)..=StreamId::MAX),
+        [ms @ .., b'-', b'*'] => StreamId::half(ms).map(|ms| StreamId::new(ms, 0)..=StreamId::new(ms, u64::MAX)),
+        _ => StreamId::parse(word, 0).map(|id| id..=id),
     }
 }
 
@@ -162,7 +162,7 @@ impl Options {
                     options.kept = Some(match options.kept {
                         Some(_) => return Err(TWO_RULES),
                         None if name.is("maxlen") => Kept::Newest(natural("MAXLEN", &rest[at])?),
-                        None => Kept::From(Id::parse(&rest[at], 0)?),
+                        None => Kept::From(StreamId::parse(&rest[at], 0)?),
                     });
                     at + 1
                 }

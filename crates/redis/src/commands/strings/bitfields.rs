@@ -20,6 +20,12 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("bitfield_ro", -2, READ | FAST, ONE, "bitmap", bitfield, "Reads numbers within a string"),
 ];
 
+/// One GET, SET or INCRBY. A GET has no change.
+struct FieldOperation {
+    field: Field,
+    change: Option<Change>,
+}
+
 struct Field {
     bits: Range<usize>,
     is_signed: bool,
@@ -40,7 +46,7 @@ enum Overflow {
 }
 
 impl Field {
-    fn parse(form: &[u8], place: &[u8]) -> Result<Self> {
+    fn parse(form: &[u8], position: &[u8]) -> Result<Self> {
         let width = match (form.first(), form.get(1..).and_then(number::integer)) {
             (Some(b'i'), Some(width @ 1..=64)) | (Some(b'u'), Some(width @ 1..=63)) => width as u32,
             _ => {
@@ -49,9 +55,9 @@ impl Field {
                 ));
             }
         };
-        let start = match place {
+        let start = match position {
             [b'#', index @ ..] => offset(index, width)?,
-            _ => offset(place, 1)?,
+            _ => offset(position, 1)?,
         };
         Ok(Self {
             bits: start..start + width as usize,
@@ -101,19 +107,21 @@ impl Field {
     }
 }
 
-async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<(Field, Option<Change>)>> {
+async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<FieldOperation>> {
     let (mut operations, mut overflow) = (Vec::new(), Overflow::Wrap);
     loop {
         tx.work(1).await;
         words = match words {
             [] => return Ok(operations),
-            [name, form, place, rest @ ..] if name.is("get") => {
-                operations.push((Field::parse(form, place)?, None));
+            [name, form, position, rest @ ..] if name.is("get") => {
+                let field = Field::parse(form, position)?;
+                operations.push(FieldOperation { field, change: None });
                 rest
             }
-            [name, form, place, number, rest @ ..] if name.is("set") || name.is("incrby") => {
-                let (field, number, adds) = (Field::parse(form, place)?, number.integer()?, name.is("incrby"));
-                operations.push((field, Some(Change { adds, number, overflow })));
+            [name, form, position, number, rest @ ..] if name.is("set") || name.is("incrby") => {
+                let (field, number, adds) = (Field::parse(form, position)?, number.integer()?, name.is("incrby"));
+                let change = Some(Change { adds, number, overflow });
+                operations.push(FieldOperation { field, change });
                 rest
             }
             [name, rule, rest @ ..] if name.is("overflow") => {
@@ -133,8 +141,8 @@ async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<(Field, Option<C
 
 async fn bitfield(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let operations = operations(tx, &words[2..]).await?;
-    let changed = operations.iter().filter(|(_, change)| change.is_some());
-    let length = changed.map(|(field, _)| field.bits.end.div_ceil(8)).max();
+    let changed = operations.iter().filter(|operation| operation.change.is_some());
+    let length = changed.map(|operation| operation.field.bits.end.div_ceil(8)).max();
     if length.is_some() && words[0].is("bitfield_ro") {
         return Err(Error::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
     }
@@ -142,7 +150,7 @@ async fn bitfield(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     tx.work(old.len() / 4096).await;
     let mut value = padded(tx, &old, length.unwrap_or(0))?;
     let mut replies = Vec::new();
-    for (field, change) in &operations {
+    for FieldOperation { field, change } in &operations {
         tx.work(1).await;
         replies.push(match change {
             Some(change) => field.change(&mut value, change),

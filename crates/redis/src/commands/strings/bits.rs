@@ -78,8 +78,8 @@ fn bits_of(words: &[Bytes], value: &[u8]) -> Result<Range<usize>> {
         Some(_) | None => 8,
     };
     let last = words.get(1).map_or(Ok(-1), |word| word.integer())?;
-    let places = span(first, last, value.len() * 8 / step);
-    Ok(places.start * step..places.end * step)
+    let positions = span(first, last, value.len() * 8 / step);
+    Ok(positions.start * step..positions.end * step)
 }
 
 /// Cuts a range of bits into pieces of work.
@@ -153,9 +153,9 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         _ => return Err(Error::SYNTAX),
     };
     let mut result = Vec::new();
-    for (place, key) in words[3..].iter().enumerate() {
+    for (position, key) in words[3..].iter().enumerate() {
         let value = read(tx, key).await?.unwrap_or_default();
-        let filler = if place == 0 && words[1].is("and") { 0xff } else { 0 };
+        let filler = if position == 0 && words[1].is("and") { 0xff } else { 0 };
         result.resize(result.len().max(value.len()), filler);
         let mut source = value.iter().copied();
         for chunk in result.chunks_mut(CHUNK_BYTES) {

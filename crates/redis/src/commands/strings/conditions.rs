@@ -31,12 +31,12 @@ pub(crate) struct Condition {
 impl Condition {
     /// `None` if the word is no such option.
     pub(crate) fn of(option: &[u8], operand: &Bytes) -> Option<Self> {
-        let place = ["ifeq", "ifne", "ifdeq", "ifdne"]
+        let position = ["ifeq", "ifne", "ifdeq", "ifdne"]
             .iter()
             .position(|name| option.is(name))?;
         Some(Self {
-            is_of_digest: place >= 2,
-            must_equal: place % 2 == 0,
+            is_of_digest: position >= 2,
+            must_equal: position % 2 == 0,
             operand: operand.clone(),
         })
     }

@@ -19,18 +19,18 @@ pub(crate) const SPECS: &[Spec] = &[
 
 async fn lcs(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (left, right) = (string(tx, &words[1]).await?, string(tx, &words[2]).await?);
-    let (mut wants_length, mut wants_places, mut wants_lengths, mut length_min) = (false, false, false, 0);
+    let (mut wants_length, mut wants_positions, mut wants_lengths, mut length_min) = (false, false, false, 0);
     let mut options = words[3..].iter();
     while let Some(option) = options.next() {
         match option {
             word if word.is("len") => wants_length = true,
-            word if word.is("idx") => wants_places = true,
+            word if word.is("idx") => wants_positions = true,
             word if word.is("withmatchlen") => wants_lengths = true,
             word if word.is("minmatchlen") => length_min = options.next().ok_or(Error::SYNTAX)?.integer()?,
             _ => return Err(Error::SYNTAX),
         }
     }
-    if wants_length && wants_places {
+    if wants_length && wants_positions {
         return Err(Error::fixed(
             "ERR If you want both the length and indexes, please just use IDX.",
         ));
@@ -39,13 +39,13 @@ async fn lcs(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if wants_length {
         return Ok(Reply::count(common.len()));
     }
-    if !wants_places {
+    if !wants_positions {
         return Ok(Reply::Bulk(common.iter().rev().map(|&(at, _)| left[at]).collect()));
     }
     let runs = common.chunk_by(|later, earlier| *later == (earlier.0 + 1, earlier.1 + 1));
     let matches = runs.filter(|run| run.len() as i64 >= length_min).map(|run| {
-        let places = |last: usize| Reply::Array(vec![Reply::count(last + 1 - run.len()), Reply::count(last)]);
-        let mut parts = vec![places(run[0].0), places(run[0].1)];
+        let positions = |last: usize| Reply::Array(vec![Reply::count(last + 1 - run.len()), Reply::count(last)]);
+        let mut parts = vec![positions(run[0].0), positions(run[0].1)];
         parts.extend(wants_lengths.then(|| Reply::count(run.len())));
         Reply::Array(parts)
     });

@@ -119,9 +119,9 @@ pub(crate) fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
 
 /// The places from `first` to `last`. Negative ones count from the end.
 pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
-    let place = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
-    let end = (place(last) + 1).min(length);
-    place(first).min(end)..end
+    let position = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
+    let end = (position(last) + 1).min(length);
+    position(first).min(end)..end
 }
 
 async fn get(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
