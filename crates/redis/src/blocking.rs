@@ -15,7 +15,7 @@ use crate::limits::WAITED_KEYS_MAX;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 
-/// Refuses too many keys, whether or not they have elements now.
+/// Refuses a blocking command with too many keys, whether or not it would have to wait.
 pub(crate) fn check_key_count(keys: &[Bytes]) -> Result<()> {
     if keys.len() <= WAITED_KEYS_MAX {
         return Ok(());

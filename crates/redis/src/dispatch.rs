@@ -30,7 +30,7 @@ pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Reply {
     reply.unwrap_or_else(Reply::from)
 }
 
-/// The command, if it may run.
+/// Finds the command's row in the table, and checks that it may run with these words and in this job.
 pub(crate) fn admit(tx: &Tx, words: &[Bytes]) -> Result<&'static Spec> {
     let name = words.first().map_or(&[][..], |name| name);
     let spec = tx

@@ -8,13 +8,13 @@ use crate::protocol::reply::Reply;
 
 /// Starts scripts.
 pub trait Interpreter {
-    /// `None` if the system has no memory for one more script.
+    /// Prepares a script for this task; `None` if the system has no memory for one more.
     fn start(&self, task: Task) -> Option<Box<dyn Script>>;
 }
 
-/// A script that is under way. It may be dropped at any stop.
+/// A running script. It may be dropped whenever it has stopped.
 pub trait Script {
-    /// Runs until the next stop, and says about how many microseconds that took. `reply` answers [`Stop::Command`].
+    /// Runs the script until its next stop. After [`Stop::Command`], `reply` must be that command's reply.
     fn advance(&mut self, reply: Option<Reply>) -> Slice;
 
     #[doc(hidden)]
@@ -28,18 +28,17 @@ pub trait Script {
 /// One uninterrupted run of a script.
 #[derive(Debug)]
 pub struct Slice {
-    /// Why it has ended.
+    /// Why the script has stopped.
     pub stop: Stop,
     /// About how long it took, estimated from the script's steps.
     pub work_us: usize,
 }
 
-/// What to do with a text.
+/// A script or library, and what the interpreter is to do with it.
 #[derive(Debug, Default)]
 pub struct Task {
-    /// How far to go.
     pub goal: Goal,
-    /// Lua. A shebang is cut off, but its line break is kept.
+    /// The Lua source. A shebang is cut off, but its line break is kept, so that line numbers stay right.
     pub text: Bytes,
     /// The SHA-1 of the script, or the name of the function.
     pub name: Bytes,
@@ -47,13 +46,13 @@ pub struct Task {
     pub keys: Vec<Bytes>,
     /// `ARGV`
     pub arguments: Vec<Bytes>,
-    /// For `math.random`.
+    /// The seed of `math.random`.
     pub seed: u64,
-    /// For `redis.acl_check_cmd`. `None` may do everything.
+    /// The rights that `redis.acl_check_cmd` reports. With `None`, everything is allowed.
     pub caller: Option<Caller>,
 }
 
-/// How far a task goes.
+/// What a task does with its text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Goal {
     /// Compile a script.
@@ -70,33 +69,33 @@ pub enum Goal {
 /// Why a script has stopped.
 #[derive(Debug)]
 pub enum Stop {
-    /// It has worked for a while.
+    /// The script has used up a slice of work, and the job may pause before the next.
     Pause,
-    /// It calls this command, which has at least a name.
+    /// The script calls this command, which has at least a name, and waits for the reply.
     Command(Vec<Bytes>),
-    /// It must not go on again.
+    /// The script has ended, and must not be advanced again.
     End(End),
 }
 
 /// How a script has ended.
 #[derive(Debug)]
 pub enum End {
-    /// Its writes count, even if the reply is an error.
+    /// The script has returned this reply. Its writes are kept, even if the reply is an error.
     Returned(Reply),
-    /// The end of [`Goal::Register`].
+    /// The library has registered these functions. Only [`Goal::Register`] ends so.
     Registered(Vec<Function>),
-    /// It raised this error or met a limit. The code comes first.
+    /// The script raised an error or met a limit. The text begins with an error code such as `ERR`.
     Failed(String),
 }
 
 /// A function of a library.
 #[derive(Debug)]
 pub struct Function {
-    /// It has passed [`check_name`].
+    /// The name, which has passed [`check_name`].
     pub name: Bytes,
-    /// For FUNCTION LIST.
+    /// The description that FUNCTION LIST shows.
     pub description: Option<Bytes>,
-    /// What it declares.
+    /// The flags with which it was registered.
     pub flags: Flags,
 }
 
@@ -105,7 +104,7 @@ pub struct Function {
 pub struct Flags(pub(crate) u8);
 
 impl Flags {
-    /// By their bits, which are stored.
+    /// The names of the flags, from the lowest bit up. The bits are stored, so the order must not change.
     const NAMES: [&str; 5] = [
         "no-writes",
         "allow-oom",
@@ -114,7 +113,7 @@ impl Flags {
         "allow-cross-slot-keys",
     ];
 
-    /// With one more flag; `None` if there is no flag of this name.
+    /// These flags and the named one; `None` if there is no flag of this name.
     pub fn with(self, name: &[u8]) -> Option<Self> {
         let bit = Self::NAMES
             .iter()

@@ -1,7 +1,8 @@
 //! The commands of consistent buckets: Redis's keys and types, laid over ordered records.
 //!
-//! They are the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
-//! coroutine, without a runtime. `docs/internals/transactions.md` shows the records.
+//! They form the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
+//! coroutine, without a runtime. A job enters at `jobs::language`, `dispatch` runs each of its commands, and the
+//! handlers are in `commands`. `docs/internals/transactions.md` shows the records.
 
 #![warn(unreachable_pub)]
 mod backup;

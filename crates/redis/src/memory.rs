@@ -21,7 +21,7 @@ impl Memory {
         Self(torc_txn::Memory::new(Redis { interpreter }.into()))
     }
 
-    /// What a command answers that `abort_after` has ended.
+    /// The reply of a command that `abort_after` has ended.
     pub fn aborted() -> Reply {
         Error::from(torc_txn::Memory::ABORT).into()
     }

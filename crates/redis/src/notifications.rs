@@ -9,9 +9,9 @@ use crate::execution::tx::Tx;
 use crate::protocol::reserved_keys::STAGING_PREFIX;
 use crate::protocol::word::Word;
 
-/// The letters of `notify-keyspace-events`, by their bits. The cluster stores those.
+/// The letters of `notify-keyspace-events`, from the lowest bit up. The cluster stores the bits, so the order is fixed.
 const LETTERS: &[u8] = b"g$lshzxetdnKEm";
-/// What `A` stands for.
+/// The bits that the letter `A` stands for.
 const ALL: u16 = (1 << 10) - 1;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -28,7 +28,7 @@ impl Event<'_> {
     };
 }
 
-/// Reads a value of `notify-keyspace-events`.
+/// Parses a value of `notify-keyspace-events` into its bits.
 pub fn parse_events(letters: &[u8]) -> Option<u16> {
     let bits_of = |letter: u8| if letter == b'A' { Some(ALL) } else { bit_of(letter) };
     letters
@@ -36,7 +36,7 @@ pub fn parse_events(letters: &[u8]) -> Option<u16> {
         .try_fold(0, |bits, letter| Some(bits | bits_of(*letter)?))
 }
 
-/// Writes one as Redis does.
+/// Formats the bits of `notify-keyspace-events` as Redis does.
 pub fn events_text(bits: u16) -> String {
     let (all, rest) = if bits & ALL == ALL {
         ("A", bits & !ALL)
@@ -55,7 +55,7 @@ fn has(bits: u16, letter: u8) -> bool {
     bit_of(letter).is_some_and(|bit| bits & bit != 0)
 }
 
-/// Publishes `keymiss` for the keys that a command is about to read in vain.
+/// Publishes `keymiss` for each missing key that a command is about to read.
 pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     let (first, last, _) = spec.keys;
     if !has(tx.moment().events, b'm') || !spec.has(READ) || first == 0 {
@@ -69,12 +69,12 @@ pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     }
 }
 
-/// Publishes what has happened since the last call. All but expiry and eviction is the work of this command.
+/// Publishes the changes of keys since the last call. Each that is no expiry or eviction is attributed to this command.
 pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
     let mut events = merged(tx.take_events());
     let is_move = matches!(command, "lmove" | "blmove" | "rpoplpush" | "brpoplpush");
     let is_rename = matches!(command, "rename" | "renamenx");
-    // Redis pushes first.
+    // For a move between lists, Redis announces the push before the pop.
     events.sort_by_key(|event| is_move && event.key == words[1] && event.change != KeyChange::Expired);
     for KeyEvent {
         key,
@@ -112,13 +112,13 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
     }
 }
 
-/// True for a SET with an expiry, which may be the very one that the key had.
+/// True for a SET with an expiry. That may equal the key's old one, in which case the write shows no new expiry.
 fn names_expiry(command: &str, words: &[Bytes]) -> bool {
     let is_expiry = |word: &Bytes| ["ex", "px", "exat", "pxat"].iter().any(|option| word.is(option));
     matches!(command, "setex" | "psetex") || (command == "set" && words[3..].iter().any(is_expiry))
 }
 
-/// One event for several writes of a key in a row.
+/// Merges consecutive writes of one key into one event, and drops the events of an import's staging keys.
 fn merged(mut events: Vec<KeyEvent>) -> Vec<KeyEvent> {
     events.retain(|event| !event.key.starts_with(STAGING_PREFIX));
     events.dedup_by(|later, earlier| {
@@ -166,7 +166,7 @@ fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<Even
     Some(Event { class, name })
 }
 
-/// The event of any other command that writes this key.
+/// The event of a command that writes this key, other than by taking elements from it.
 fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: bool) -> Option<Event<'a>> {
     let is_target = || *key == words[2];
     let has_word = |option: &str| words[2..].iter().any(|word| word.is(option));
@@ -220,7 +220,7 @@ fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: 
 
 const GROUP_EVENTS: [&str; 4] = ["xgroup-create", "xgroup-delconsumer", "xgroup-destroy", "xgroup-setid"];
 
-/// Publishes one event, if its class is wanted.
+/// Publishes one event, if `notify-keyspace-events` turns its class on.
 pub(crate) fn publish(tx: &Tx, class: u8, event: &str, key: &[u8]) {
     let moment = tx.moment();
     if !has(moment.events, class) {

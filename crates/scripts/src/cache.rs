@@ -13,13 +13,13 @@ use crate::vm::syntax_tree::Chunk;
 use crate::vm::value::Text;
 use crate::vm::{Result, Vm};
 
-/// The length comes first because it is quick to compare. Then the source's name and the text.
+/// The text's length, the chunk's name, and the text. The length comes first because it is quick to compare.
 type Key = (usize, &'static str, Bytes);
 
 #[derive(Default)]
 pub(crate) struct Cache(RefCell<Halves>);
 
-/// When the young half is full, it replaces the old one. A tree that is used moves to the young half.
+/// Two generations of trees. When the young half is full, it replaces the old one. A tree that is used becomes young.
 #[derive(Default)]
 struct Halves {
     young: BTreeMap<Key, Cached>,

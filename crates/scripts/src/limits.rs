@@ -1,9 +1,11 @@
 //! The bounds of a script, each with its reason.
 
-/// Its values, its syntax tree and its reply together. A node runs one script at a time for each bucket that it leads.
+/// The memory of a script: its values, its syntax tree and its reply together. A node runs one script at a time for
+/// each bucket that it leads.
 pub(crate) const MEMORY_BYTES_MAX: usize = 64 << 20;
 
-/// A step is the work of one node of the syntax tree. The job counts its work in microseconds.
+/// Converts steps to the microseconds in which a job counts its work. A step is the work of one node of the syntax
+/// tree.
 pub(crate) const STEPS_PER_US: usize = 50;
 
 /// A script reports its work after so many steps, and the job decides whether to pause.
@@ -15,19 +17,19 @@ pub(crate) const STACK_BYTES: usize = 16 << 20;
 /// The stack of a coroutine. It counts as memory in full.
 pub(crate) const COROUTINE_STACK_BYTES: usize = 256 << 10;
 
-/// What stays free of a stack, for code that does not check it: formatting, allocating, freeing.
+/// The part of a stack that stays free for code that does not check its depth: formatting, allocating, freeing.
 pub(crate) const STACK_RESERVE_BYTES: usize = 96 << 10;
 
 /// Texts and syntax trees that a node keeps for their next use.
 pub(crate) const CACHE_BYTES_MAX: usize = 16 << 20;
 
-/// An error is a line for people. The rest of a longer one is cut off.
+/// The length of an error message, which is meant for people. A longer one is cut off.
 pub(crate) const ERROR_BYTES_MAX: usize = 64 << 10;
 
-/// A longer string does not count as a number, because reading a number has no pause.
+/// A longer string is not converted to a number, because the conversion can't pause.
 pub(crate) const NUMBER_BYTES_MAX: usize = 128 << 10;
 
-/// What `redis.log` passes on for one script, so that a loop does not flood the log.
+/// The lines that `redis.log` passes on for one script, so that a loop does not flood the log.
 pub(crate) const LOG_LINES_MAX: usize = 100;
 pub(crate) const LOG_LINE_BYTES_MAX: usize = 1024;
 

@@ -11,7 +11,7 @@ pub(crate) fn is_space(byte: u8) -> bool {
     byte == b' ' || (9..=13).contains(&byte)
 }
 
-/// The text without the space around it and without its sign, and the sign as a factor.
+/// Strips the surrounding space and the sign from a text. Returns the rest, and the sign as 1 or -1.
 pub(crate) fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
     if text.len() > NUMBER_BYTES_MAX {
         return None;
@@ -41,9 +41,9 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     Some(sign * in_base(whole.chars().chain(fraction.chars()), 16)? * exponent.exp2())
 }
 
-/// One digit or more.
+/// The number that these digits spell in a base; `None` if there is no digit, or an invalid one.
 pub(crate) fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64> {
-    // Whole numbers are exact, so the result is rounded once. Digits beyond them only scale it.
+    // The first 120 bits are summed exactly, so the result is rounded only once. Further digits only scale it.
     let (mut sum, mut scale) = (u128::from(digits.next()?.to_digit(base)?), 1.0);
     for digit in digits {
         let digit = digit.to_digit(base)?;
@@ -78,7 +78,7 @@ pub(crate) fn general(number: f64, precision: usize) -> String {
     [digits.trim_end_matches('0').trim_end_matches('.'), exponent].concat()
 }
 
-/// The same with the zeros at the end.
+/// `%#.{precision}g`: like [`general`], but it keeps trailing zeros.
 pub(crate) fn general_with_zeros(number: f64, precision: usize) -> String {
     let decimals = precision.saturating_sub(1);
     let text = scientific(number, decimals);

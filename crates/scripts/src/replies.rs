@@ -58,9 +58,10 @@ fn map(vm: &Vm, pairs: impl Iterator<Item = (Reply, Reply)>) -> Result<Value> {
     Ok(table.into())
 }
 
-/// No metamethod runs. The reply counts as memory, because tables that share their parts unfold in it.
+/// Converts a script's result to a reply, without running metamethods. The reply counts as the script's memory, because
+/// a table that is referenced many times is copied into it as many times.
 pub(crate) fn from_value(vm: &Vm, value: &Value) -> Result<Reply> {
-    // A transaction puts one more array around it.
+    // The depth starts at 2, because a transaction puts one more array around the reply.
     ReplyBuilder {
         vm,
         held: Held::default(),
@@ -121,7 +122,8 @@ impl ReplyBuilder<'_> {
         self.vm.tick().map(|()| parts.concat().into())
     }
 
-    /// A line break would end the reply early, and the rest would pass for another reply.
+    /// The text for a one-line reply, with spaces for line breaks. A line break would end the reply early, and the rest
+    /// would pass for another reply.
     fn line(&mut self, text: &Text) -> Bytes {
         let text = &text[..text.len().min(ERROR_BYTES_MAX)];
         self.held.add(text.len());
@@ -131,7 +133,7 @@ impl ReplyBuilder<'_> {
     }
 }
 
-/// A list that takes no more memory than was counted for it.
+/// Collects into a vector without spare capacity, so that it takes no more memory than was counted for it.
 fn exact<T>(items: impl Iterator<Item = Result<T>>) -> Result<Vec<T>> {
     meter::work(8);
     items.collect::<Result<Box<[T]>>>().map(Vec::from)

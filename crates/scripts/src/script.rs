@@ -20,8 +20,8 @@ thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// True while a panic on this thread would only end a script. If it ended the node, the next leader would run the same
-/// script and end too.
+/// True while a panic on this thread would be caught and only end a script. If such a panic ended the node, the next
+/// leader would run the same script and end too.
 pub fn is_guarded() -> bool {
     IS_GUARDED.get()
 }
@@ -30,7 +30,7 @@ pub fn is_guarded() -> bool {
 #[derive(Clone)]
 pub struct Lua {
     libraries: Rc<Libraries>,
-    /// The ids of each script follow those of the libraries.
+    /// The last object id that the libraries have used. Each script numbers its own objects from there.
     last_id: u64,
     cache: Rc<Cache>,
     spare_stack: Rc<Cell<Option<DefaultStack>>>,
@@ -55,7 +55,7 @@ struct Running {
     room: isize,
     last_id: u64,
     garbage: heap::Garbage,
-    /// Where the fiber stands. The job hears of it when the garbage is gone.
+    /// Why the fiber has stopped. It is reported to the job only once the garbage is freed.
     stop: Option<Stop>,
 }
 
@@ -195,7 +195,7 @@ mod tests {
         }
     }
 
-    /// A resize of one huge table held the thread for 135 ms, and all values of a script were freed at once.
+    /// Resizing a huge table, or freeing all values of a script at once, would hold the thread for over 100 ms.
     #[test]
     fn a_large_table_grows_and_is_freed_in_slices() {
         for body in [

@@ -49,7 +49,7 @@ fn eval(vm: &Vm, main: &Value, task: &Task) -> Result<Value> {
     vm.apply(main, &[])
 }
 
-/// The library registers its functions anew for each call. So a call sees the same on every node.
+/// Calls a function of a library. The library is run anew for each call, so a call sees the same state on every node.
 fn call(vm: &Vm, main: &Value, task: &Task) -> Result<Value> {
     let callback = register(vm, main)?.callbacks.at(task.name.to_ascii_lowercase());
     use_globals(vm, &vm.context.libraries.running);

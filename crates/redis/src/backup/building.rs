@@ -14,7 +14,7 @@ pub(crate) const INVALID_PIECE: Error = Error::fixed(
     "ERR this is no record of a consistent bucket, or it is damaged; send one exactly as the export gave it",
 );
 
-/// Makes a key of elements, whatever it held; or adds them to the key, if they are not its first ones.
+/// With `are_first`, replaces whatever the key holds by these elements. Otherwise adds them to the key.
 pub(crate) async fn build(tx: &Tx, key: &Bytes, kind: Kind, elements: Vec<Element>, are_first: bool) -> Result<()> {
     let mut all = match (kind, &elements[..]) {
         (Kind::String, [Element::String { content_type, value }]) if content_type.len() <= LABEL_BYTES_MAX => {
@@ -60,7 +60,8 @@ async fn add(all: &mut Collection<'_>, element: Element) -> Result<()> {
     }
 }
 
-/// A group that was made between two pieces of an export is missing, and so its rows are left out.
+/// Adds one element to a stream. A consumer group that was created between two pieces of an export is missing from it,
+/// so that group's consumers and pending entries are skipped.
 async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<()> {
     stream.sequence.is_changed = true;
     match element {

@@ -1,4 +1,4 @@
-//! The elements of a key, apart from how it is stored, and their two forms in a [`Piece`](super::piece::Piece).
+//! The elements of a key, independent of how it is stored, and their two forms in a [`Piece`](super::piece::Piece).
 //!
 //! ```text
 //! plain     string: content type, value     list, set: elements     hash: field, value, …     sorted set: member,
@@ -12,14 +12,14 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 
 use crate::collection::stream_id::StreamId;
 
-/// Times are those of the calendar.
+/// One element of a key. Times are wall-clock milliseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element {
     String {
         content_type: Bytes,
         value: Bytes,
     },
-    /// Of a list or a set.
+    /// An element of a list, or a member of a set.
     Item(Bytes),
     Field {
         name: Bytes,
@@ -27,7 +27,8 @@ pub(crate) enum Element {
         expires_ms: Option<u64>,
     },
     Scored(Bytes, f64),
-    /// Of a stream, with its fields and values, each after its length. The others follow all entries, in this order.
+    /// An entry of a stream, with its fields and values, each after its length. The variants below belong to streams
+    /// too, and follow all entries in this order.
     Entry(StreamId, Bytes),
     LastId(StreamId),
     History {
@@ -84,7 +85,7 @@ impl Element {
         }
     }
 
-    /// The plain form, which every release reads, unless it can't hold them.
+    /// Encodes elements in the plain form, which every release reads; `None` if that form can't hold them.
     pub(super) fn to_plain(kind: Kind, elements: &[Self], is_last: bool) -> Option<Vec<Bytes>> {
         let mut words = Vec::from_iter((kind == Kind::Stream).then(|| StreamId(0).to_bytes()));
         for element in elements.iter().cloned() {
@@ -105,7 +106,7 @@ impl Element {
         Some(words)
     }
 
-    /// Only the last piece of a stream says its last id.
+    /// Decodes the plain form. A stream's last id counts only in its last piece.
     pub(super) fn from_plain(kind: Kind, words: &[Bytes], is_last: bool) -> Option<Vec<Self>> {
         let (last_id, words) = words.split_at_checked(usize::from(kind == Kind::Stream))?;
         let element = |words: &[Bytes]| match (kind, words) {
@@ -134,7 +135,7 @@ impl Element {
         words.chunks(width).map(element).chain(last_id).collect()
     }
 
-    /// Its word in the extended form. Only hashes and streams need that.
+    /// Encodes the element as one word of the extended form, which only hashes and streams need.
     pub(super) fn to_word(&self) -> Bytes {
         let word = |letter: u8, numbers: &[u64], texts: &[&Bytes]| {
             let mut word = vec![letter];

@@ -1,4 +1,4 @@
-//! Backups. An export gives each key as pieces, and an import builds the key from them.
+//! The unit of exports and imports. An export gives each key as one or more pieces, and an import builds it from them.
 //!
 //! A piece holds elements, not records, so it does not depend on how keys are stored, and a forged one damages nothing.
 //!
@@ -14,20 +14,20 @@ use twox_hash::XxHash3_64;
 use crate::backup::element::Element;
 use crate::protocol::type_name::type_name;
 
-/// The versions: the words are [`Element`]s in their plain form, or in their extended one.
+/// The first byte of a piece says whether its words are [`Element`]s in their plain form or in their extended one.
 const PLAIN: u8 = 1;
 const EXTENDED: u8 = 2;
-/// Stands in the place of a kind for a library of functions.
+/// The byte that stands for the kind in the piece of a library of functions.
 pub(crate) const LIBRARY: u8 = 0xff;
 const IS_LAST: u8 = 1;
 const HAS_CHANGED: u8 = 2;
-/// More than an export puts into one piece.
+/// The most words that a piece is decoded with. An export puts fewer into one.
 const WORDS_MAX: usize = 1 << 15;
 
 /// A key, a part of a large one, or a library of functions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
-    /// `None` for a library.
+    /// The type of the key; `None` for a library.
     pub(crate) kind: Option<Kind>,
     /// Counts the pieces of a key from 0.
     pub number: u64,
@@ -37,7 +37,7 @@ pub struct Piece {
     pub has_changed: bool,
     /// The key's revision at its first piece. It tells the pieces of different exports apart.
     pub(crate) stamp: u64,
-    /// When the key expires, by the calendar; 0 for never.
+    /// When the key expires, in milliseconds since 1970; 0 for never.
     pub expires_ms: u64,
     pub(crate) is_extended: bool,
     /// The elements of a key, or the text of a library.
@@ -65,7 +65,7 @@ impl Piece {
         }
     }
 
-    /// The same with another number, stamp and expiry.
+    /// This piece with another number, stamp and expiry.
     pub(crate) fn placed(self, number: u64, stamp: u64, expires_ms: Option<u64>) -> Self {
         let expires_ms = expires_ms.map_or(0, |ms| ms.clamp(1, i64::MAX as u64));
         Self {
@@ -94,7 +94,7 @@ impl Piece {
         self.words.get(1).filter(|_| self.kind == Some(Kind::String))
     }
 
-    /// What `TORC.IMPORT` takes.
+    /// Encodes the piece as `TORC.IMPORT` takes it.
     pub fn encode(&self) -> Bytes {
         let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;
         let version = if self.is_extended { EXTENDED } else { PLAIN };

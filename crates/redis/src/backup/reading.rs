@@ -12,10 +12,10 @@ use crate::collection::{Collection, Entry, Side, score_of};
 use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 
-/// Elements of a piece. Other clients wait while a piece is read or imported.
+/// The most elements in a piece. Other clients wait while a piece is read or imported.
 const ELEMENTS_MAX: usize = 10_000;
-/// Each member of a sorted set, field that expires or pending entry may rewrite another record on import, and a
-/// command's writes are limited.
+/// The lower limit for members of a sorted set, expiring fields and pending entries. On import each of them may rewrite
+/// a different record, and a command's writes are limited.
 const SCATTERED_MAX: usize = 1_000;
 
 /// Where a piece begins.
@@ -23,7 +23,7 @@ const SCATTERED_MAX: usize = 1_000;
 pub(crate) enum PiecePosition {
     /// A rank in a list, an id in a stream, or the hash of a member.
     Element(u128),
-    /// Among a stream's groups, after its entries.
+    /// A row of a stream's consumer groups, by its list and key. Those rows follow the stream's entries.
     Row(RowList, Bytes),
 }
 
@@ -40,7 +40,8 @@ impl Default for PiecePosition {
     }
 }
 
-/// Not the date that was stored: the group's time stands still while all its nodes are down.
+/// The date of an expiry, computed from the time that is left. The stored date may be too early, since the group's time
+/// stands still while all its nodes are down.
 pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
     tx.expiry_in(expiry.at_ms.saturating_sub(tx.moment().time_ms)).wall_ms
 }
@@ -60,7 +61,7 @@ pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Ve
     Ok(all)
 }
 
-/// All members of a sorted set, however many trimmed ones lie between their hashes.
+/// Reads all members of a sorted set in the order of their scores, which passes no trimmed member.
 async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
     let mut all = Vec::new();
     for rank in 0..set.len() {
@@ -71,7 +72,7 @@ async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
     Ok(all)
 }
 
-/// The elements of one piece, and the place of the next one.
+/// Reads the elements of the piece that begins at `from`.
 pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<Batch> {
     if head.kind == Kind::String {
         let (content_type, value) = (head.content_type.clone(), head.body.clone());
@@ -85,7 +86,8 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
     };
     let (mut entries, rest) = entries(all, from).await?;
     if from == 0 && entries.is_empty() && all.has_trimmed_members() {
-        // An import begins a key with its first piece. It does no harm that this member comes again.
+        // The first piece must not be empty, since an import creates the key from it. It does no harm that this member
+        // comes again in a later piece.
         entries.push(all.member_at(0).await?);
     }
     // Small hashes and sets list their members in the order of insertion.
@@ -113,7 +115,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
         return Ok(Batch { elements, next });
     }
     elements.push(Element::LastId(StreamId(all.serial)));
-    // An older node could not pass the piece on.
+    // A node of an older release could not pass on a piece with a history, which needs the extended form.
     if all.has_history() && !tx.moment().has_old_members {
         elements.push(Element::History {
             added: all.history.added,
@@ -125,7 +127,8 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
     Ok(Batch { elements, next })
 }
 
-/// The entries of one piece. Members of one hash stay together, because no place lies between them.
+/// The entries of one piece, and the position of the next. Members with equal hashes stay in one piece, because no
+/// position lies between them.
 async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Option<u128>)> {
     let is_scattered = all.kind == Kind::SortedSet || all.has_field_expiry();
     let count_max = if is_scattered { SCATTERED_MAX } else { ELEMENTS_MAX };
@@ -187,7 +190,7 @@ async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Resu
     Ok(Batch { elements, next: None })
 }
 
-/// A row, after the name that it has in its list.
+/// Reads one row, and returns its key within its list together with its element.
 async fn row(stream: &mut Collection<'_>, list: RowList, group: Option<&Group>, rank: u64) -> Result<(Bytes, Element)> {
     Ok(match group {
         None => {

@@ -10,14 +10,14 @@ use torc_txn::codec::{Reader, put_number, skip_number, take_number};
 
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 
-/// A member, field or value.
+/// A member, field or value. A short one is stored in its node, and a long one in a part of its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Text {
     Short(Bytes),
     Long { part: u64, length: usize },
 }
 
-/// An element. [`crate::collection`] says what each type keeps in the fields.
+/// One element of a collection. The table in [`crate::collection`] says what each type keeps in these fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub order: u64,
@@ -61,7 +61,7 @@ impl Entry {
         }
     }
 
-    /// Checks the entry at the front, and takes it off without decoding it. Answers how many bytes of text stand in it.
+    /// Validates the first entry of `rest` and skips it, without decoding it. Returns the length of its inline texts.
     #[inline]
     pub(super) fn skip(rest: &mut &[u8]) -> Option<usize> {
         let fields = rest.split_off_first().filter(|fields| **fields < 16)?;
@@ -104,7 +104,7 @@ impl Text {
         }
     }
 
-    /// The bytes that stand in the node.
+    /// The bytes that are stored in the node itself. A long text has none there.
     pub(crate) fn inline(&self) -> &[u8] {
         match self {
             Text::Short(bytes) => bytes,

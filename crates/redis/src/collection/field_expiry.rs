@@ -1,6 +1,6 @@
-//! The expiry of single fields of a hash. A command removes those that are due when it opens the hash, and the expiry
-//! sweep opens the hashes that nobody asks for. The sweep's index may still name keys that are gone.
-//! The time here is the group's or, in a split bucket, its [steady date](torc_txn::SteadyDate).
+//! The expiry of single fields of a hash. A command removes those that are due when it opens the hash. The expiry sweep
+//! opens the other hashes, which it finds in an index that may still name deleted keys. Fields expire by the group's
+//! time or, in a split bucket, by its [steady date](torc_txn::SteadyDate).
 //!
 //! ```text
 //! rows of `sequence`:  0, field → time, date, [which steady calendar]        1 + time, field → nothing
@@ -23,14 +23,15 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reserved_keys::STAGING_PREFIX;
 
 const BY_FIELD: u64 = 0;
-/// Each may remove many fields, and clients wait meanwhile.
+/// Hashes that one piece of the sweep opens. Each may lose many fields, and clients wait meanwhile.
 const HASHES_PER_PIECE: u32 = 64;
 
-/// The index has nothing below this name. A new leader begins at the start.
+/// Where the sweep resumes: the index has no record below this name. A new leader begins at the start of the index.
 #[derive(Default)]
 struct Swept(RefCell<Name>);
 
-/// A restored field that only a clock which is far off could judge is looked at again after so many milliseconds.
+/// A restored field expires by its date. While the leader's wall clock is far from its peers', the decision is put off
+/// by this many milliseconds at a time.
 const SKEWED_CLOCK_RETRY_MS: u64 = 10_000;
 
 /// The time by which the fields of one hash expire.
@@ -47,7 +48,7 @@ struct Clock {
 struct ExpiryRow {
     at_ms: u64,
     wall_ms: u64,
-    /// Of the clock that `at_ms` refers to.
+    /// The steady calendar in which `at_ms` counts, if it counts in one.
     calendar: Option<u64>,
 }
 
@@ -56,7 +57,8 @@ impl Clock {
         let moment = tx.moment();
         let (now_ms, calendar, is_trusted) = match tx.steady_date(key) {
             Some(date) => (date.now_ms, Some(date.calendar), true),
-            // Until a group has a steady calendar it goes by the nodes', and one that is far off expires nothing.
+            // Until a group of a split bucket has a steady calendar, it goes by the leader's wall clock. Nothing
+            // expires while that clock is far from its peers'.
             None if tx.is_split() => (moment.wall_ms, None, !moment.is_wall_unsound),
             None => (moment.time_ms, None, true),
         };
@@ -81,12 +83,12 @@ impl ExpiryRow {
         })
     }
 
-    /// True if it comes from the backup of another group, so that only its date is exact.
+    /// True if the expiry was restored from the backup of another group, so that only its date (`wall_ms`) is exact.
     fn is_restored(&self, clock: Clock) -> bool {
         self.calendar.is_some() && self.calendar != clock.calendar
     }
 
-    /// In the job's time.
+    /// The expiry, converted from the clock of the fields to the job's time.
     fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
         let (moment, wall_ms) = (tx.moment(), self.wall_ms);
         let at_ms = if self.is_restored(clock) {
@@ -99,7 +101,8 @@ impl ExpiryRow {
 }
 
 impl<'a> Collection<'a> {
-    /// Opens the hash of a command. However many fields are due, those that the command names are gone.
+    /// Opens the hash at `words[1]`. Opening removes only a limited number of expired fields, so this also removes
+    /// those that the command's other words name.
     pub(crate) async fn open_hash(tx: &'a Tx, words: &'a [Bytes]) -> Result<Self> {
         let hash = Self::open(tx, &words[1], Kind::Hash).await?;
         if hash.has_due_fields() {
@@ -163,7 +166,8 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// The hash at `key` has just been copied from `source`. From another group, its fields get this one's time.
+    /// Converts the expiries of a hash that was just copied from `source` to `key`, if the two keys go by different
+    /// clocks.
     pub(crate) async fn retime_fields(tx: &'a Tx, source: &[u8], key: &'a Bytes) -> Result<()> {
         let clock = Clock::of(tx, source);
         if clock == Clock::of(tx, key) {
@@ -194,7 +198,7 @@ impl<'a> Collection<'a> {
             .transpose()
     }
 
-    /// Each field has two rows, and those by time come second.
+    /// The time of the earliest expiry. Each field has two rows, and the rows by time are the second half of the tree.
     pub(super) async fn first_expiry_ms(&mut self) -> Result<Option<u64>> {
         if !self.has_field_expiry() {
             return Ok(None);
@@ -226,8 +230,8 @@ impl<'a> Collection<'a> {
         self.reopened(length).await
     }
 
-    /// Removes a field that is due. A restored one may only seem so, since a steady calendar falls behind in each
-    /// outage: it gets what is left until its date.
+    /// Removes a field that is due. A restored field may only seem due, since a steady calendar falls behind in each
+    /// outage. If its date has not come, it gets a new expiry for the time that is left.
     async fn expire(&mut self, field: &Bytes) -> Result<()> {
         if self.tx.is_split() {
             let (row, clock) = (self.expiry_row(field).await?.ok_or(Error::DAMAGED)?, self.clock());
@@ -258,7 +262,7 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// For a hash that has come to this key as a whole.
+    /// Enters the hash in the sweep's index under its earliest expiry. Call it after putting a whole hash at a key.
     pub(crate) fn enter_in_index(&self) {
         if let Some(at_ms) = self.indexed_ms {
             let (name, swept) = (name_of(at_ms, self.key), self.tx.memo::<Swept>());
@@ -268,7 +272,7 @@ impl<'a> Collection<'a> {
     }
 }
 
-/// Does a piece of the expiry sweep; true if more is due.
+/// Does one bounded piece of the sweep of expired fields. Returns true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
     let (prefix, swept) = (lasting(TIMED_KEYS, b""), tx.memo::<Swept>());
     if let Some(brought) = tx.take_lowest_timed_key() {
@@ -282,7 +286,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     }
     let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
     page.records.retain(|(name, _)| !tx.has_left(name));
-    // Not beyond the first one, since an abort takes the deletions back.
+    // The sweep's position does not pass the first record yet, since an abort would take the deletions back.
     let first = page.records.first().map(|(name, _)| name.clone());
     let from = first.or(page.next).unwrap_or_else(|| end_of(&prefix));
     swept.0.replace(from.clone());
@@ -315,7 +319,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     from < now
 }
 
-/// A time of one clock as that of another, by what both show now.
+/// Converts a time from one clock to another, given that they now show `from_ms` and `to_ms`.
 fn translated(at_ms: u64, from_ms: u64, to_ms: u64) -> u64 {
     if to_ms >= from_ms {
         at_ms.saturating_add(to_ms - from_ms)

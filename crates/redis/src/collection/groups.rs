@@ -1,4 +1,4 @@
-//! The consumer groups of a stream, as rows of its second tree. Each group and each consumer draws a number.
+//! The consumer groups of a stream, as rows of its second tree. Each group and each consumer gets a unique number.
 //!
 //! ```text
 //! 0, group                  → its number n, last delivered id, 1 + entries read or 0
@@ -24,18 +24,18 @@ const GROUPS: u64 = 0;
 #[derive(Clone)]
 pub(crate) struct Group {
     pub name: Bytes,
-    /// The last entry that it has delivered.
+    /// The id of the last entry that the group has delivered.
     pub last: StreamId,
-    /// How many entries the stream had got up to that one, if that is known.
+    /// How many entries had been added to the stream up to and including that one, if that is known.
     pub entries_read: Option<u64>,
     number: u64,
 }
 
-/// Its times are those of the calendar.
+/// A consumer of a group. Its times are wall-clock milliseconds.
 pub(crate) struct Consumer {
     pub name: Bytes,
     pub seen_ms: u64,
-    /// When it last got an entry.
+    /// When the consumer last got an entry.
     pub active_ms: Option<u64>,
     number: u64,
 }
@@ -48,7 +48,8 @@ pub(crate) struct Pending {
     pub deliveries: u64,
 }
 
-/// Whose rows are listed.
+/// Names one list of rows by their order: the groups, a group's consumers, or the pending entries of a group or
+/// consumer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowList(pub u64);
 
@@ -96,7 +97,7 @@ impl Consumer {
 }
 
 impl Pending {
-    /// With the list of its consumer.
+    /// Returns the pending entry, and the list of pending entries of its consumer.
     fn decode(id: StreamId, value: &Bytes) -> Option<(Self, RowList)> {
         let mut reader = Reader::new(value);
         let (owner, delivered_ms, deliveries) = (reader.counter()?, reader.number()?, reader.number()?);
@@ -114,7 +115,7 @@ impl Pending {
 }
 
 impl Collection<'_> {
-    /// The ranks of a list, from a name or the bytes of an id on.
+    /// The ranks of a list's rows, beginning at the key `from`, which is a name or the bytes of an id.
     pub(crate) async fn listed(&mut self, list: RowList, from: &Bytes) -> Result<Range<u64>> {
         self.members.rows(list.0, from).await
     }
@@ -137,7 +138,7 @@ impl Collection<'_> {
         Group::decode(key, &value).ok_or(Error::DAMAGED)
     }
 
-    /// Stores a group under a name that none has.
+    /// Adds a group. The caller has checked that the stream has none of this name.
     pub(crate) async fn add_group(&mut self, name: &Bytes, last: StreamId, entries_read: Option<u64>) -> Result<()> {
         self.tx.check_upgraded("consumer groups")?;
         let (name, number) = (name.clone(), self.next_number_for(name)?);
@@ -180,7 +181,7 @@ impl Collection<'_> {
         Consumer::decode(key, &value).ok_or(Error::DAMAGED)
     }
 
-    /// The consumer of a name, which is added if the group lacks it.
+    /// Returns the consumer with this name, after adding it if the group lacks it.
     pub(crate) async fn join(&mut self, group: &Group, name: &Bytes) -> Result<Consumer> {
         if let Some(consumer) = self.consumer(group, name).await? {
             return Ok(consumer);
@@ -201,7 +202,7 @@ impl Collection<'_> {
         self.members.set(group.consumers().0, &consumer.name, &value).await
     }
 
-    /// Returns how many pending entries went with it.
+    /// Removes a consumer with its pending entries, and returns how many those were.
     pub(crate) async fn remove_consumer(&mut self, group: &Group, consumer: &Consumer) -> Result<u64> {
         let count = self.count_of(consumer.pending()).await?;
         while let Some(rank) = self.listed(consumer.pending(), &Bytes::new()).await?.next() {
@@ -235,7 +236,7 @@ impl Collection<'_> {
         }
     }
 
-    /// The pending entry at a rank of such a list.
+    /// The pending entry at a rank within the list of a group or of one of its consumers.
     pub(crate) async fn pending_at(&mut self, group: &Group, rank: u64) -> Result<Pending> {
         let row = self.members.row(rank).await?;
         let id = StreamId::from_bytes(&row.key).ok_or(Error::DAMAGED)?;
@@ -262,7 +263,7 @@ impl Collection<'_> {
             .await
     }
 
-    /// False if the entry was not pending.
+    /// Removes an entry from the pending ones. Returns false if it was not pending.
     pub(crate) async fn acknowledge(&mut self, group: &Group, id: StreamId) -> Result<bool> {
         let Some(value) = self.members.unset(group.pending().0, &id.to_bytes()).await? else {
             return Ok(false);
@@ -281,7 +282,8 @@ impl Collection<'_> {
         Ok(self.history.last_number)
     }
 
-    /// A row for a reply. A slice of its name would keep its whole node in memory.
+    /// Reads a row, and counts it against the command's memory. Its key is copied, since a slice would keep the whole
+    /// node in memory.
     async fn held_row(&mut self, rank: u64) -> Result<Row> {
         let row = self.members.row(rank).await?;
         self.tx.hold(row.key.len() + size_of::<Row>())?;

@@ -17,13 +17,14 @@ pub(crate) struct Lookup {
     pub rank: u64,
     pub hash: u64,
     pub entry: Option<Entry>,
-    /// The member is absent, but an entry that it had before a trim has this rank.
+    /// The member is absent, but a trim has left its old entry at this rank, and the sweep has not removed that yet.
     pub is_trimmed: bool,
 }
 
-/// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
+/// The hash by which a member is ordered. It also serves as a scan's cursor, and has 48 bits because some clients keep
+/// cursors as floats.
 pub(crate) fn hash_of(member: &[u8]) -> u64 {
-    // In unit tests, members often collide.
+    // Unit tests keep only 7 bits, so that members often collide.
     SipHasher13::new().hash(member) >> if cfg!(test) { 57 } else { 16 }
 }
 
@@ -71,7 +72,7 @@ impl Collection<'_> {
         Ok(self.find(member).await?.entry.is_some())
     }
 
-    /// The value of a field, for a reply.
+    /// The value of a field, counted against the command's memory.
     pub(crate) async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
         match self.find(field).await?.entry {
             Some(entry) => self.parts.hold(&entry.value).await.map(Some),

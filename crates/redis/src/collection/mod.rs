@@ -1,4 +1,4 @@
-//! A hash, list, set, sorted set or stream: two trees whose roots stand in the key's head.
+//! How a hash, list, set, sorted set or stream is stored: as two trees whose roots lie in the key's head.
 //!
 //! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
 //! |---|---|---|
@@ -41,7 +41,7 @@ use crate::execution::tx::Tx;
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::protocol::error::{Error, Result};
 
-/// A key as one command sees it. A command that changes it ends with [`Collection::save`].
+/// An open collection, as one command sees it. A command that changes it must end with [`Collection::save`].
 pub(crate) struct Collection<'a> {
     pub tx: &'a Tx,
     pub kind: Kind,
@@ -50,31 +50,32 @@ pub(crate) struct Collection<'a> {
     pub members: Tree<'a>,
     /// The last id of a stream, or the number of insertions into a hash or set.
     pub serial: u128,
-    /// Only a stream has one.
+    /// Only a stream has a history.
     pub history: History,
-    /// What trims have left to the sweep.
+    /// A third tree: the tasks that [`trims`] have left to the sweep.
     sweep_tasks: Tree<'a>,
-    /// The number in the note of the last of them.
+    /// The number of the latest trim, which the sweep's note of that trim has too.
     last_trim: u64,
     key: &'a Bytes,
     head: Option<Head>,
     length_before: u64,
-    /// When the index of fields that expire names this key.
+    /// The time under which the sweep's index of expiring fields lists this key.
     indexed_ms: Option<u64>,
 }
 
-/// What a stream remembers beside its entries. It is stored only if it does not follow from them.
+/// What a stream remembers beside its entries. It is stored only if it can't be derived from them.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) struct History {
-    /// How many entries it ever got.
+    /// How many entries were ever added to the stream.
     pub added: u64,
     /// The highest id that XDEL has removed.
     pub deleted_max: u128,
-    /// The last number that a group or a consumer has drawn.
+    /// The last number that was given to a group or a consumer.
     last_number: u64,
 }
 
-/// The body of a head: the last part, both halves of the serial, both roots, and perhaps a history.
+/// The body of a collection's head: the number of the last part, both halves of the serial, both roots, and perhaps a
+/// history.
 #[derive(Default)]
 pub(crate) struct Body {
     last_part: u64,
@@ -82,7 +83,7 @@ pub(crate) struct Body {
     pub sequence: Node,
     pub members: Node,
     history: History,
-    /// Only a body that lies apart has these.
+    /// Only an [external body](has_external_body) has this and the next field.
     pub sweep_tasks: Node,
     last_trim: u64,
 }
@@ -189,7 +190,7 @@ impl<'a> Collection<'a> {
         let has_sweep_tasks = self.sweep_tasks.len() > 0;
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
-                // Each part went with its element, so a queue that runs empty leaves nothing to sweep.
+                // Each part was deleted with its element, so a queue that runs empty leaves nothing to sweep.
                 Some(head) if self.has_stored_parts() && !was_external && !has_sweep_tasks => {
                     self.tx.detach(self.key, head)
                 }
@@ -236,13 +237,13 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// The ranks between two places of the sequence.
+    /// The ranks of the sequence's elements between two gaps.
     pub(crate) async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))
     }
 
-    /// The value at a rank of the sequence, for a reply.
+    /// The value at a rank of the sequence, counted against the command's memory.
     pub(crate) async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
         self.parts.hold(&self.sequence.at(rank).await?.value).await
     }
@@ -286,7 +287,7 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// Removes all other elements of the sequence.
+    /// Removes all elements of the sequence outside these ranks.
     pub(crate) async fn keep_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if !self.rebuild([ranks.clone(), 0..0]).await? {
             self.remove_range(ranks.end..self.len()).await?;
@@ -295,7 +296,8 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// If only a small share of the elements is kept, copies it to new trees. The old ones are swept away later.
+    /// If only a small share of the elements is kept, copies those to new trees and returns true. The sweep deletes the
+    /// old trees later.
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
         let rows = self.row_count();
         let count = rows + kept.iter().map(|ranks| ranks.end - ranks.start).sum::<u64>();
@@ -321,7 +323,8 @@ impl<'a> Collection<'a> {
         Ok(true)
     }
 
-    /// The id and the body of a copy for another key. It has none of the records that wait for the sweep.
+    /// Copies the collection for another key, and returns the id and the body for that key's head. Trimmed records that
+    /// wait for the sweep are not copied.
     pub(crate) async fn duplicate(&mut self, key: &Bytes) -> Result<(Option<u64>, Bytes)> {
         let mut body = Vec::new();
         let mut new = self.copy([0..self.len(), 0..0], key).await?;
@@ -329,7 +332,7 @@ impl<'a> Collection<'a> {
         Ok((new.parts.id.get(), body.into()))
     }
 
-    /// A list, sorted set or stream under a new id, with the elements at these ranks.
+    /// Copies the elements at these ranks of a list, sorted set or stream into a collection with a new id.
     async fn copy<'k>(&mut self, kept: [Range<u64>; 2], key: &'k Bytes) -> Result<Collection<'k>>
     where
         'a: 'k,
@@ -363,7 +366,7 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// Whether the stored head names the id of the parts. Only then does a new head have them swept away.
+    /// Whether the stored head names the id of the parts. Only then does replacing the head make the sweep delete them.
     fn has_stored_parts(&self) -> bool {
         self.head
             .as_ref()

@@ -15,31 +15,32 @@ use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
 /// No tree reaches this height or count. A record that claims more is damaged.
 const HEIGHT_MAX: u8 = 48;
 const COUNT_MAX: u64 = 1 << 48;
-/// More than the entries of a node have. Beyond it, those that were replaced or removed are dropped.
+/// When `Node::added` exceeds this size, the entries in it that were replaced or removed are dropped. The live entries
+/// of a node are always smaller.
 const ADDED_BYTES_MAX: usize = if cfg!(test) { 64 } else { 12 << 10 };
 
 /// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub height: u8,
-    /// Whether it differs from its record.
+    /// Whether the node differs from its record.
     pub is_changed: bool,
     spans: Vec<Span>,
     children: Vec<Child>,
-    /// What it was read from.
+    /// The record from which the node was read.
     record: Bytes,
-    /// The entries that it has got since.
+    /// The encoded entries that were added since the node was read.
     added: Vec<u8>,
 }
 
-/// Where an entry's bytes are.
+/// Where an entry's bytes are: in the node's `record` or, if `is_added`, in its `added`.
 #[derive(Debug, Clone, Copy)]
 struct Span {
     start: u32,
     length: u16,
-    /// How many of them are its key and value.
+    /// How many of the entry's bytes are its key and value.
     inline_bytes: u16,
-    /// So many bytes of the record hold the entry and its child as they are now; 0 if it holds none, or not both.
+    /// The length of the entry and its child in the record, if both are unchanged and can be copied from there; else 0.
     unchanged_bytes: u16,
     is_added: bool,
 }
@@ -90,7 +91,7 @@ impl Node {
         (0..length).map(|at| self.entry(at)).collect()
     }
 
-    /// The place of a child's node while that is loaded.
+    /// Where a child's node is kept while it is loaded.
     pub(crate) fn loaded(&mut self, at: usize) -> &mut Option<Box<Node>> {
         &mut self.children[at].node
     }
@@ -176,7 +177,7 @@ impl Node {
         cut
     }
 
-    /// No fewer bytes than its encoding has.
+    /// An upper bound on the length of the node's encoding.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let child_bytes = if self.height > 0 { 20 } else { 0 };
         let of_span = |span: &Span| match span.unchanged_bytes {
@@ -189,7 +190,7 @@ impl Node {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.height);
         put_number(out, self.len() as u64);
-        // Neighbours in the record are copied together.
+        // Unchanged entries that are adjacent in the record are copied at once.
         let mut run = 0..0;
         for (at, span) in self.spans.iter().enumerate() {
             let start = span.start as usize;
@@ -209,7 +210,7 @@ impl Node {
         out.extend_from_slice(&self.record[run]);
     }
 
-    /// Checks all entries, and decodes none.
+    /// Reads a node. Its entries are validated, but stay encoded.
     pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
         let height = reader.byte().filter(|height| *height <= HEIGHT_MAX)?;
         let lengths = u64::from(height > 0)..=NODE_ENTRIES_MAX as u64;
@@ -273,7 +274,7 @@ impl Node {
     }
 }
 
-/// The added entries that these slots name. The slots point into the result from now on.
+/// Compacts `added` to the entries that these spans name. Afterwards the spans point into the result.
 fn in_use(added: &[u8], spans: &mut [Span]) -> Vec<u8> {
     let mut kept = Vec::new();
     for span in spans.iter_mut().filter(|span| span.is_added) {

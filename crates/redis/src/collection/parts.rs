@@ -1,4 +1,4 @@
-//! The records of a collection beside its head: nodes and long texts. Each has a number that is used once.
+//! Parts: the records of a collection beside its head, namely nodes and long texts. A part's number is never reused.
 
 use std::cell::Cell;
 
@@ -14,7 +14,7 @@ use crate::protocol::error::{Error, Result};
 pub(crate) struct Parts<'a> {
     pub tx: &'a Tx,
     pub key: &'a [u8],
-    /// The id that their names begin with. The first part draws it.
+    /// The id with which the names of the parts begin. It is allocated when the first part is written.
     pub id: Cell<Option<u64>>,
     /// The highest number that a part has had.
     pub last: Cell<u64>,
@@ -56,7 +56,7 @@ impl Parts<'_> {
         Ok(self.keep_any(bytes))
     }
 
-    /// The same for bytes that are no client's value, to which the bucket's limit does not apply.
+    /// Like [`Parts::keep`], for bytes that are not a client's value, so that the bucket's limits don't apply.
     pub(crate) fn keep_any(&self, bytes: &Bytes) -> Text {
         let length = bytes.len();
         if length <= SHORT_TEXT_BYTES_MAX {
@@ -75,7 +75,7 @@ impl Parts<'_> {
         }
     }
 
-    /// The bytes of a text, for a short look.
+    /// The bytes of a text, for brief use: they are not counted against the memory of the command.
     pub(crate) async fn read(&self, text: &Text) -> Result<Bytes> {
         match text {
             Text::Short(bytes) => Ok(bytes.clone()),

@@ -15,7 +15,7 @@ pub(super) struct Row {
     pub value: Bytes,
 }
 
-/// A value that consists of numbers, and then bytes.
+/// Encodes a row's value as variable-length numbers followed by bytes.
 pub(super) fn packed(numbers: &[u64], rest: &[u8]) -> Bytes {
     let mut value = Vec::with_capacity(32 + rest.len());
     numbers.iter().for_each(|number| put_number(&mut value, *number));
@@ -75,7 +75,7 @@ impl Tree<'_> {
         Ok(Some(value))
     }
 
-    /// Where a row is, or would be.
+    /// The rank that a row has or would have, and its entry if it exists.
     async fn locate(&mut self, order: u64, key: &Bytes) -> Result<(u64, Option<Entry>)> {
         let after = self.rank(&Side::After.of(order, key.clone())).await?;
         if let Some(rank) = after.checked_sub(1)

@@ -1,4 +1,4 @@
-//! Keeps the two trees of a sorted set in step. Both name the same part for a long member.
+//! Keeps the two trees of a sorted set in step. A long member is stored once, in a part that both trees name.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Collection<'_> {
         self.rank_in_sequence(member, found).await?.ok_or(Error::DAMAGED)
     }
 
-    /// The same for any entry of the tree of members; `None` if the sequence lacks it.
+    /// Like [`Collection::rank_of`], for any entry of the tree of members; `None` if the member was trimmed.
     pub(super) async fn rank_in_sequence(&mut self, member: &Bytes, found: &Entry) -> Result<Option<u64>> {
         let after = self.sequence.rank(&Side::After.of(found.note, member.clone())).await?;
         let Some(rank) = after.checked_sub(1) else {
@@ -45,7 +45,7 @@ impl Collection<'_> {
         Ok((self.sequence.at(rank).await?.key == found.key).then_some(rank))
     }
 
-    /// The member and score at a rank, for a reply.
+    /// The member and score at a rank, counted against the command's memory.
     pub(crate) async fn scored_at(&mut self, rank: u64) -> Result<(Bytes, f64)> {
         let entry = self.sequence.at(rank).await?;
         Ok((self.parts.hold(&entry.key).await?, score_of(entry.order)))
@@ -91,7 +91,7 @@ impl Collection<'_> {
         self.put_score_at(found, member, score).await
     }
 
-    /// Like [`Collection::put_score`], right after [`Collection::find`].
+    /// Like [`Collection::put_score`], with the result of a [`Collection::find`] after which nothing has changed.
     pub(crate) async fn put_score_at(&mut self, found: Lookup, member: &Bytes, score: f64) -> Result<()> {
         let order = order_of(score);
         let key = match found.entry {

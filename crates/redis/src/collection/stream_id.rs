@@ -31,7 +31,7 @@ impl StreamId {
         }
     }
 
-    /// Reads one of the two numbers.
+    /// Parses one half of an id: its milliseconds or its sequence number.
     pub(crate) fn half(digits: &[u8]) -> Result<u64> {
         number::cursor(digits).ok_or(INVALID)
     }
@@ -41,7 +41,7 @@ impl StreamId {
         Ok(StreamId::new(entry.order, u64::from_be_bytes(sequence)))
     }
 
-    /// Sixteen bytes that sort like it.
+    /// Sixteen bytes that sort in the same order as the ids.
     pub(crate) fn to_bytes(self) -> Bytes {
         Bytes::copy_from_slice(&self.0.to_be_bytes())
     }

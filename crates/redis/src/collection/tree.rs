@@ -34,8 +34,8 @@ pub(crate) enum Sorted {
     ByOrderAndKey,
 }
 
-/// A place between two entries: on one side of all that have this order and key. A field that is `None` is not
-/// compared.
+/// A position between two entries: just before or just after all that have this order and key. A field that is `None`
+/// is not compared.
 #[derive(Debug, Clone)]
 pub(crate) struct Gap {
     pub side: Side,
@@ -68,7 +68,7 @@ impl Side {
     }
 }
 
-/// Where a node of this many entries is split.
+/// Gives the index at which to split a node with this many entries.
 type Split = fn(usize) -> usize;
 
 impl<'a> Tree<'a> {
@@ -93,7 +93,7 @@ impl<'a> Tree<'a> {
         &self.nodes.parts
     }
 
-    /// The number of entries before a place.
+    /// The number of entries before a gap.
     pub(crate) async fn rank(&mut self, gap: &Gap) -> Result<u64> {
         self.make_room().await;
         let (mut node, mut rank) = (&mut self.root, 0);
@@ -123,13 +123,13 @@ impl<'a> Tree<'a> {
         .await
     }
 
-    /// Returns the old entry. The caller releases its texts.
+    /// Replaces the entry at a rank, and returns the old one. The caller releases its texts.
     pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
         self.edit(rank, |leaf, at| leaf.entry(at).inspect(|_| leaf.replace(at, &entry)))
             .await
     }
 
-    /// Returns the entry. The caller releases its texts.
+    /// Removes the entry at a rank, and returns it. The caller releases its texts.
     pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
         let entry = self
             .edit(rank, |leaf, at| leaf.entry(at).inspect(|_| _ = leaf.remove(at)))
@@ -138,8 +138,8 @@ impl<'a> Tree<'a> {
         Ok(entry)
     }
 
-    /// Takes the entries at some ranks out, and reads only the paths to the first and the last. Returns at most two
-    /// subtrees for each level, which have these entries. The caller deletes them.
+    /// Cuts the entries at some ranks out of the tree, reading only the paths to the first and the last. Returns the
+    /// subtrees that hold them, at most two for each level. The caller deletes those.
     pub(super) async fn detach(&mut self, ranks: Range<u64>) -> Result<Vec<Subtree>> {
         assert!(ranks.start < ranks.end && ranks.end <= self.len(), "the ranks exist");
         self.make_room().await;
@@ -168,7 +168,7 @@ impl<'a> Tree<'a> {
         self.nodes.leaf(&mut self.root, rank).await
     }
 
-    /// An only child takes the place of the root.
+    /// While the root has only one child, that child replaces it.
     async fn lower_root(&mut self) -> Result<()> {
         while let [Child { part, .. }] = *self.root.children() {
             self.root = std::mem::take(self.nodes.load(&mut self.root, 0).await?);
@@ -179,7 +179,8 @@ impl<'a> Tree<'a> {
 
     async fn edit<T>(&mut self, rank: u64, change: impl FnOnce(&mut Node, usize) -> Option<T>) -> Result<T> {
         self.leaf(rank).await?;
-        // A tree that grows at one end leaves full nodes behind.
+        // An insertion at either end splits off only one entry, so that a tree that grows there leaves full nodes
+        // behind.
         let split: Split = match rank {
             0 => |_| 1,
             _ if rank == self.len() => |length| length - 1,
@@ -199,7 +200,8 @@ impl<'a> Tree<'a> {
         outcome.ok_or(Error::DAMAGED)
     }
 
-    /// Every operation begins here, so a loop over entries pauses and its memory is bounded.
+    /// Counts work, and unloads the nodes if too many are loaded. Every operation begins here, so a loop over entries
+    /// can pause and its memory is bounded.
     async fn make_room(&mut self) {
         if self.nodes.loaded > LOADED_NODES_MAX {
             self.nodes.parts.tx.pause().await;
@@ -224,7 +226,7 @@ impl Nodes<'_> {
             let record = self.parts.get(part).await?;
             self.parts.tx.work(NODE_WORK).await;
             self.loaded += 1;
-            // Heights fall by one, so damaged records can't lead in a circle.
+            // A child must be one level lower than its parent, so damaged records can't form a cycle.
             let fits = |node: &Node| node.height + 1 == parent.height && node.count() == count;
             *parent.loaded(at) = Node::decode(&mut Reader::new(&record)).filter(fits).map(Box::new);
         }
@@ -308,8 +310,8 @@ impl Nodes<'_> {
         Some(outcome)
     }
 
-    /// Cuts ranks out of a node whose paths to the first and the last of them are loaded. The entries that go as a
-    /// whole become a new node.
+    /// Cuts ranks out of a node whose paths to the first and the last of them are loaded. The entries that are removed
+    /// entirely become a new node.
     fn detach(&self, node: &mut Node, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) {
         let whole = if node.height == 0 {
             ranks.start as usize..ranks.end as usize
@@ -358,7 +360,7 @@ impl Nodes<'_> {
         self.loaded += 1;
     }
 
-    /// The entry that stands for a node in its parent.
+    /// The entry that represents a node in its parent.
     fn separator(&self, node: &Node) -> Entry {
         let first = node
             .entry(0)

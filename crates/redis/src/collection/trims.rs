@@ -1,10 +1,10 @@
 //! Trims of any size. A command detaches the subtrees of a range from the sequence, and the sweep deletes them.
 //!
-//! The sweep knows a key only by its id, and must not seem to change it. So while it has chores, the head's body is
-//! empty, and part 0 takes its place. The first write after the last chore moves the body back.
+//! The sweep knows a collection only by its id, and must not seem to change its key. So while sweep tasks remain, the
+//! body is *external*: part 0 holds it, and the head's is empty. The first write after the last task moves it back.
 //!
-//! A sorted set's tree of members keeps the entries of trimmed members until they are swept: those that the sequence
-//! lacks. A long text belongs to its entry in the sequence, detached or not, so a member that returns gets a new one.
+//! In a sorted set, the tree of members keeps the entries of trimmed members until they are swept: those that the
+//! sequence lacks. A long text belongs to its entry in the sequence, so a member that returns gets a new copy.
 
 use std::ops::Range;
 
@@ -21,21 +21,23 @@ use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
 use crate::protocol::error::{Error, Result};
 
-/// No node or text has this number. Its record is `kind | number of the last trim | root of the chores | body`.
+/// The part that holds an external body; no node or text has this number. Its record is
+/// `kind | number of the last trim | root of the sweep tasks | body`.
 pub(crate) const BODY_PART: u64 = 0;
 
-/// What a trim cuts off is mostly old, and read from the disk while clients wait. So a piece takes fewer such nodes.
+/// The work that deleting a trimmed node counts as. Such nodes are mostly old, and read from the disk while clients
+/// wait, so a piece of the sweep takes fewer of them.
 const TRIMMED_NODE_WORK: usize = 5 * NODE_WORK;
 
-/// What trims have left to the sweep, which does it in order. It is stored as a tag and three numbers.
+/// Work that a trim has left to the sweep, which does the tasks in order. A task is stored as a tag and three numbers.
 #[derive(Clone, Copy)]
 enum SweepTask {
-    /// Delete its nodes and texts.
+    /// Delete the nodes and long texts of a subtree.
     Subtree(Subtree),
-    /// The same, and look each of its members up to remove it from the tree of members.
+    /// Delete a subtree of a sorted set, and look up each of its members to remove it from the tree of members.
     SubtreeAndMembers(Subtree),
-    /// Go through the tree of members from a hash on, and remove the trimmed ones among those with these scores. This
-    /// writes each leaf once, where look-ups would write one for each member.
+    /// Scan the tree of members from the hash `from` on, and remove the trimmed ones whose scores lie in `low..=high`.
+    /// This writes each leaf once, where look-ups would write one leaf for each member.
     Members { from: u64, low: u64, high: u64 },
 }
 
@@ -71,7 +73,7 @@ impl SweepTask {
 }
 
 impl Body {
-    /// The body of a head that [has it apart](has_body_apart).
+    /// Loads the [external body](has_external_body) of the collection with this id.
     pub(super) async fn load(tx: &Tx, id: u64) -> Result<Self> {
         let record = Self::read(tx, id).await;
         let (_, body) = record.as_ref().and_then(Self::decode_external).ok_or(Error::DAMAGED)?;
@@ -95,18 +97,19 @@ impl Body {
     }
 }
 
-/// True for a collection whose id may have records that wait for the sweep.
+/// True if a collection's body lies in [`BODY_PART`] and not in its head. Trimmed records may then await the sweep.
 pub(crate) fn has_external_body(head: &Head) -> bool {
     head.id.is_some() && head.body.is_empty()
 }
 
 impl Collection<'_> {
-    /// So many elements are as cheap to remove or copy one by one. All are, while an older member may have to read the
-    /// key.
+    /// Up to this many elements, removing or copying them one by one is as cheap as a trim. There is no limit while the
+    /// group has a member of an older release, which could not read an external body.
     pub(super) fn few_elements_max(&self) -> u64 {
         match self.kind {
             _ if !self.tx.moment().has_split_recovery => u64::MAX,
-            // Each member lies in another leaf of the tree of members.
+            // Removing a member of a sorted set also rewrites a leaf of the tree of members, usually another one each
+            // time.
             Kind::SortedSet => NODE_ENTRIES_MAX as u64,
             _ => 4 * NODE_ENTRIES_MAX as u64,
         }
@@ -147,12 +150,12 @@ impl Collection<'_> {
         self.parts.put(BODY_PART, record.into());
     }
 
-    /// True if the tree of members has entries that no command may see.
+    /// True if the tree of members still has entries of trimmed members, which no command may see.
     pub(crate) fn has_trimmed_members(&self) -> bool {
         self.sweep_tasks.len() > 0 && self.kind == Kind::SortedSet && self.members.len() > self.sequence.len()
     }
 
-    /// True for such an entry.
+    /// True if this entry of the tree of members belongs to a trimmed member.
     pub(crate) async fn is_trimmed(&mut self, entry: &Entry) -> Result<bool> {
         if !self.has_trimmed_members() {
             return Ok(false);
@@ -161,7 +164,8 @@ impl Collection<'_> {
         Ok(Box::pin(self.rank_in_sequence(&member, entry)).await?.is_none())
     }
 
-    /// One of the members, as the tree of members has it. The ranks below the length give each once.
+    /// A member that is not trimmed, in the form of an entry of the tree of members. The ranks below
+    /// [`Collection::len`] give each member once.
     pub(crate) async fn member_at(&mut self, rank: u64) -> Result<Entry> {
         if !self.has_trimmed_members() {
             return self.members.at(rank).await;
@@ -175,7 +179,8 @@ impl Collection<'_> {
         })
     }
 
-    /// For a listing by hash that would mostly pass trimmed members: all others from a hash on, if the set fits a page.
+    /// A shortcut for a listing by hash, which would mostly pass trimmed members. If there are some and the remaining
+    /// set fits one page, returns its members from the hash `from` on.
     pub(crate) async fn last_page(
         &mut self,
         from: u64,
@@ -198,7 +203,7 @@ impl Collection<'_> {
         Ok(Some(entries))
     }
 
-    /// Does the first chore, or a part of it. What is left of it stays first.
+    /// Does the first sweep task, or a part of it. What is left of the task stays at the front.
     async fn run_sweep_task(&mut self, work_max: usize) -> Result<()> {
         let task = SweepTask::of(&self.sweep_tasks.at(0).await?).ok_or(Error::DAMAGED)?;
         let left = match task {
@@ -217,10 +222,11 @@ impl Collection<'_> {
                     }
                     Vec::from_iter(node.subtrees().map(SweepTask::SubtreeAndMembers))
                 }
-                // Nothing names its members, and they would be visible again once the chores are done.
+                // The node is unreadable, so its members are unknown. Without a scan of all members they would become
+                // visible again once the tasks are done.
                 None => vec![SweepTask::ALL_MEMBERS],
             },
-            // The chore of an earlier trim may have removed this one's members too.
+            // The task of an earlier trim may have removed this trim's members too.
             SweepTask::Members { .. } if !self.has_trimmed_members() => Vec::new(),
             SweepTask::Members { from, low, high } => {
                 let next = self.remove_trimmed_from(from, low, high, work_max).await?;
@@ -234,8 +240,8 @@ impl Collection<'_> {
         Ok(())
     }
 
-    /// Answers the node and its elements. A damaged node is passed over, or it would hold up all later trims of its
-    /// key. The records below it stay until the key is deleted.
+    /// Deletes the root of a subtree, and returns it with its elements. A damaged node is skipped, or it would hold up
+    /// all later trims of its key. The records below it stay until the key is deleted.
     async fn delete_root(&self, subtree: Subtree) -> Option<(Node, Vec<Entry>)> {
         let decode = |record: &Bytes| {
             let node = Node::decode(&mut Reader::new(record)).filter(|node| node.count() == subtree.count)?;
@@ -250,7 +256,8 @@ impl Collection<'_> {
         root
     }
 
-    /// The member may have been added again since its trim, and even be gone again.
+    /// Removes a member's entry if it is still trimmed. The member may have been added again since, and even removed
+    /// again.
     async fn remove_if_trimmed(&mut self, member: &Text) -> Result<()> {
         let found = self.locate(&self.parts.read(member).await?).await?;
         if let Some(entry) = &found.entry
@@ -261,7 +268,7 @@ impl Collection<'_> {
         Ok(())
     }
 
-    /// Answers the hash to go on from.
+    /// Does a [`SweepTask::Members`] until `work_max` is reached. Returns the hash at which to continue, if any.
     async fn remove_trimmed_from(&mut self, from: u64, low: u64, high: u64, work_max: usize) -> Result<Option<u64>> {
         let mut rank = self.members.rank(&Side::Before.of_order(from)).await?;
         let mut last_hash = None;
@@ -281,8 +288,8 @@ impl Collection<'_> {
     }
 }
 
-/// See [`Language::sweep_trim`](torc_txn::Language::sweep_trim). A key that is gone has no body, and a damaged one must
-/// not hold up the others: for both the answer is false.
+/// See [`Language::sweep_trim`](torc_txn::Language::sweep_trim). Returns false, for "nothing left to do", also if the
+/// key was deleted or is damaged: a damaged key must not hold up the others.
 pub(crate) async fn sweep(tx: &Tx, trim: Trim, work_max: usize) -> bool {
     let Some(body) = Body::read(tx, trim.id).await else {
         return false;
@@ -305,6 +312,6 @@ async fn run_sweep_tasks(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> 
     if collection.sweep_tasks.is_changed {
         collection.store_external_body();
     }
-    // A later trim has left a note of its own, and one is enough.
+    // If there was a later trim, its own note makes the sweep come back, so this one can go.
     Ok(collection.sweep_tasks.len() > 0 && collection.last_trim == trim.number)
 }

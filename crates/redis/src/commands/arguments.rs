@@ -17,7 +17,7 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// `count` of the ranks, after `skipped` from this end. There may be fewer.
+    /// Up to `count` of the ranks, after skipping `skipped` of them from this end.
     pub(crate) fn part(self, ranks: Range<u64>, skipped: u64, count: u64) -> Range<u64> {
         let length = ranks.end - ranks.start;
         let (near, far) = (skipped.min(length), skipped.saturating_add(count).min(length));
@@ -61,7 +61,7 @@ pub(crate) fn at_least(least: i64, word: &[u8], error: Error) -> Result<u64> {
         .ok_or(error)
 }
 
-/// An integer whose sign has a meaning of its own.
+/// Parses an integer whose sign gives a direction. `i64::MIN` is refused, since it can't be negated.
 pub(crate) fn signed(word: &[u8]) -> Result<i64> {
     match word.integer()? {
         i64::MIN => Err(Error::new(format!(
@@ -82,7 +82,7 @@ pub(crate) fn unless_negative(limit: i64) -> u64 {
     u64::try_from(limit).unwrap_or(u64::MAX)
 }
 
-/// A float as C reads it: no text is 0, and spaces may come first.
+/// Parses a float as C does: an empty word is 0, and spaces may come first.
 pub(crate) fn lenient_float(word: &[u8]) -> Option<f64> {
     if word.is_empty() {
         Some(0.0)
@@ -91,9 +91,9 @@ pub(crate) fn lenient_float(word: &[u8]) -> Option<f64> {
     }
 }
 
-/// How long a command with this timeout waits.
+/// How many milliseconds a blocking command with this timeout waits. A timeout of 0 gives `u64::MAX`, for ever.
 pub(crate) fn wait_ms(timeout_ms: i64) -> Result<u64> {
-    /// Redis refuses a timeout whose end it can't count. This leaves room for the dates of five centuries.
+    /// Redis refuses a timeout whose end overflows 64 bits. This limit leaves room for the dates of five centuries.
     const TIMEOUT_MS_MAX: i64 = i64::MAX - (1 << 44);
     match timeout_ms {
         ..0 => Err(Error::fixed("ERR timeout is negative")),

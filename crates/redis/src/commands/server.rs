@@ -1,4 +1,4 @@
-//! Commands that name no key. The port answers some of them itself, except in transactions and scripts.
+//! Commands that name no key. The client's node answers some of them itself, except in transactions and scripts.
 
 use bytes::Bytes;
 

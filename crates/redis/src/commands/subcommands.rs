@@ -6,7 +6,7 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// Which of these subcommands word 1 names. Each has an arity, which counts as that of a command does.
+/// Finds the subcommand that `words[1]` names, and checks its arity, which counts words as a command's arity does.
 pub(crate) fn subcommand(words: &[Bytes], known: &[(&'static str, i8)]) -> Result<&'static str> {
     let command = words[0].shown();
     let Some(&(name, arity)) = known.iter().find(|(name, _)| words[1].is(name)) else {

@@ -1,18 +1,18 @@
-//! The flags of a command.
+//! The bits of [`Spec::flags`](crate::Spec::flags).
 
-/// It changes keys.
+/// The command changes keys.
 pub const WRITE: u8 = 1;
-/// It only reads keys.
+/// The command only reads keys.
 pub const READ: u8 = 2;
-/// Redis counts it as fast.
+/// Redis lists the command as fast.
 pub const FAST: u8 = 4;
-/// It adds data, so a full disk refuses it.
+/// The command adds data, so it is refused while the disk or the bucket is full.
 pub(crate) const GROWS: u8 = 8;
-/// Scripts may not call it.
+/// Scripts may not call the command.
 pub(crate) const NO_SCRIPT: u8 = 16;
-/// It changes no key by itself, but must not run twice: it publishes, or calls other commands.
+/// The command changes no key by itself, but must not run twice: it publishes, or calls other commands.
 pub const MAY_WRITE: u8 = 32;
-/// It neither reads nor changes the bucket.
+/// The command neither reads nor changes the bucket.
 pub(crate) const NO_DATA: u8 = 64;
-/// It runs a script, which must be held to its caller's rights.
+/// The command runs a script, which may do only what the client that sent it may do.
 pub const SCRIPT: u8 = 128;

@@ -2,7 +2,7 @@
 
 use crate::protocol::word::Word;
 
-/// True if its arguments say where its keys are.
+/// True if the command has Redis's flag `movablekeys`: the positions of its keys depend on its arguments.
 pub fn are_movable(name: &str) -> bool {
     matches!(
         name,
@@ -10,8 +10,8 @@ pub fn are_movable(name: &str) -> bool {
     ) || count_at(name).is_some()
 }
 
-/// The places of the keys in a command that has as many words as its arity promises; `None` if it is malformed.
-/// `name` and `fixed` are as its row of the table has them.
+/// The indexes of the keys among a command's words; `None` if the command is malformed. It must have as many words as
+/// its arity says. `name` and `fixed` are the fields `name` and `keys` of its [`Spec`](crate::Spec).
 pub fn key_positions(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
     let (words, mut keys) = (args.len(), fixed_keys(fixed, args.len()));
     match name {
@@ -49,7 +49,8 @@ fn fixed_keys(fixed: (i8, i8, i8), words: usize) -> Vec<usize> {
     (first..=last).step_by(step).collect()
 }
 
-/// The position of the key after the last option that stores. The value of one of the `others` may be that word too.
+/// The position of the key that follows the last of the `stores` options, searching from `index` on. The argument of
+/// one of the `others` options is skipped, since it may be spelt like an option.
 fn target(args: &[&[u8]], mut index: usize, stores: &[&str], others: &[&str]) -> Option<usize> {
     let mut target = None;
     while index + 1 < args.len() {

@@ -9,6 +9,7 @@ use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 
+// The usual values of `Spec::keys`.
 pub(crate) const NONE: (i8, i8, i8) = (0, 0, 0);
 pub(crate) const ONE: (i8, i8, i8) = (1, 1, 1);
 pub(crate) const SECOND: (i8, i8, i8) = (2, 2, 1);
@@ -17,23 +18,24 @@ pub(crate) const ALL: (i8, i8, i8) = (1, -1, 1);
 pub(crate) const PAIRS: (i8, i8, i8) = (1, -1, 2);
 
 type Handler = for<'a> fn(&'a Tx, &'a [Bytes]) -> Pin<Box<dyn Future<Output = Result<Reply>> + 'a>>;
+/// Reads from the words of a blocking command how many milliseconds it may wait.
 type Wait = fn(&[Bytes]) -> Option<u64>;
 
 /// What a client of a secured node needs for a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// A key, and no grant.
+    /// The client must be authenticated with an access key, but needs no grant.
     Key,
-    /// These three are about the bucket.
+    /// This and the next two are grants for the bucket.
     Read,
     Write,
     Manage,
-    /// The channel at word 1.
+    /// A grant for the channel that the first argument names.
     Channel,
 }
 
 impl Need {
-    /// What the flags of a row say. A row whose flags say nothing does not compile.
+    /// The need that follows from a command's flags. A row of the table whose flags imply none does not compile.
     pub(crate) const fn of(flags: u8) -> Self {
         if flags & (WRITE | MAY_WRITE) != 0 {
             Self::Write
@@ -49,21 +51,22 @@ impl Need {
     }
 }
 
-/// A command.
+/// One row of the command table.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
     /// In lower case.
     pub name: &'static str,
-    /// Words with the name; negative: at least as many.
+    /// The number of words, including the name. A negative arity means at least that many.
     pub arity: i8,
     /// See [`crate::flags`].
     pub flags: u8,
     pub need: Need,
-    /// First key, last key (negative: from the end), step. Zeros if no key has a fixed place.
+    /// The positions of the first key and the last (negative: from the end), and the step between keys. All are zero if
+    /// no key has a fixed position.
     pub keys: (i8, i8, i8),
-    /// As Redis groups commands.
+    /// The command's group in Redis's documentation, such as `string`.
     pub group: &'static str,
-    /// One line.
+    /// What the command does, in one line.
     pub summary: &'static str,
     pub(crate) handler: Handler,
     pub(crate) wait: Option<Wait>,
@@ -90,7 +93,7 @@ macro_rules! spec {
 pub(crate) use spec;
 
 impl Spec {
-    /// True if it may have this many words.
+    /// True if the command may have this many words, including its name.
     pub fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
@@ -101,12 +104,12 @@ impl Spec {
         self.flags & flags == flags
     }
 
-    /// True if it must not run twice.
+    /// True if the command may have an effect, and so must not run twice.
     pub fn may_write(&self) -> bool {
         self.flags & (WRITE | MAY_WRITE) != 0
     }
 
-    /// True if some form of it waits.
+    /// True if some form of the command can block.
     pub fn is_blocking(&self) -> bool {
         self.wait.is_some()
     }

@@ -1,4 +1,4 @@
-//! What a command sees: the job's records ([`torc_txn::Tx`]), and the other commands.
+//! What a command handler works with: the job's records ([`torc_txn::Tx`]), the other commands, and the interpreter.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -51,12 +51,13 @@ impl Tx {
         self.interpreter.as_deref()
     }
 
-    /// Who has sent the job's current command, if the job says so. Otherwise its node has checked all there is.
+    /// The rights of the client that sent the current command, if the job carries them. If it does not, the client's
+    /// node has already made every check.
     pub(crate) fn caller(&self) -> Option<Caller> {
         self.caller.borrow().clone()
     }
 
-    /// Makes these words of the job its current command.
+    /// Begins the job's next command: takes the caller's rights out of its words, and remembers them.
     pub(crate) fn begin(&self, words: &mut [Bytes]) {
         self.caller.replace(Caller::take_from(words));
     }
@@ -78,7 +79,7 @@ impl Tx {
         }
     }
 
-    /// Refuses to store what some member could not read.
+    /// Refuses a feature whose records a member of the group with an older release could not read.
     pub(crate) fn check_upgraded(&self, what: &str) -> Result<()> {
         if self.moment().has_old_members {
             return Err(Error::new(format!(
@@ -88,12 +89,12 @@ impl Tx {
         Ok(())
     }
 
-    /// False if the command is part of a pipeline, transaction or script.
+    /// True if the command may block. As in Redis, it may not within a transaction or script, nor in a longer pipeline.
     pub(crate) fn can_wait(&self) -> bool {
         self.is_single_command.get() && !self.is_nested()
     }
 
-    /// `glob::matches` with pauses.
+    /// Matches a glob pattern, and lets the job pause while a long match is under way.
     pub(crate) async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
         const STEPS_PER_UNIT: usize = 256;
         let mut matching = Matching::default();

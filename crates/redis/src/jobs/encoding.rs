@@ -24,17 +24,17 @@ use crate::protocol::caller::Caller;
 /// and the caller submits the rest. A transaction has one reply: an array, `NilArray` if a watched key has changed, or
 /// an error if it has met a limit and written nothing.
 pub trait RedisJob {
-    /// One command.
+    /// A job of one command.
     fn of(words: &[&[u8]]) -> Self;
-    /// The watched keys, each with the revision that `TORC.WATCH` answered.
+    /// The watched keys of a transaction, each with the revision that `TORC.WATCH` answered.
     fn watched(&self) -> Vec<(Bytes, u64)>;
     /// The words of each command.
     fn commands(&self) -> impl Iterator<Item = Vec<Bytes>>;
     /// The name of each command.
     fn names(&self) -> impl Iterator<Item = &[u8]>;
-    /// What is left of a pipeline after so many commands.
+    /// The pipeline without its first `commands` commands.
     fn after(&self, commands: usize) -> Self;
-    /// A pipeline of the commands at whose places `is_wanted` is true.
+    /// A pipeline of only those commands for whose index `is_wanted` is true.
     fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self;
     /// How many commands it has.
     fn count(&self) -> usize;
@@ -113,7 +113,8 @@ pub(crate) fn checked(job: Job) -> Option<Job> {
     Some(job.declaring(first_key))
 }
 
-/// Reads the name of a command, and says where its keys are. Of a script's keys that is only the first.
+/// Reads the name of a command, and returns the positions of its keys in the form of [`Spec::keys`]. For a script, that
+/// covers only the first key.
 fn key_range_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
     Some(match find(reader.slice()?) {
         Some(spec) if spec.has(SCRIPT) => {
@@ -130,7 +131,7 @@ fn key_range_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
     })
 }
 
-/// The first key of the first command, if it has a fixed place.
+/// The first key of the first command, if it has a fixed position.
 fn first_key(job: &Job) -> Option<&[u8]> {
     let mut reader = open(job, |_, _| {})?;
     let words = reader.number()?;
@@ -143,7 +144,7 @@ fn first_key(job: &Job) -> Option<&[u8]> {
     reader.slice()
 }
 
-/// The keys that have fixed places in the commands, but for the first one and those that repeat the one before.
+/// The keys to prefetch: those with fixed positions, except the job's first key and any that repeats the one before it.
 pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     let (mut keys, mut last) = (Vec::new(), None);
     let mut read_all = || {
@@ -186,7 +187,8 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
     if job.is_transaction() {
         visit(&keys);
     }
-    // The rest of a pipeline may have no write left. As a writer, a DBSIZE or KEYS in it would lock all slots.
+    // The rest of a pipeline may have no write left, and then loses its mark as a writer. With that mark, a DBSIZE or
+    // KEYS in it would lock all slots.
     (job.may_write() && !may_write).then(|| job.without_last(0, false).declaring(first_key))
 }
 
@@ -208,7 +210,7 @@ pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> O
 /// Reads the commands of a job without copying them.
 struct Commands<'a> {
     reader: Reader<'a>,
-    /// Those of the last command.
+    /// The words of the command that was read last.
     words: Vec<&'a [u8]>,
 }
 
@@ -257,7 +259,7 @@ impl Command<'_> {
         self.spec.is_some_and(Spec::may_write)
     }
 
-    /// True if it may use keys that it does not name.
+    /// True if the command may use keys that it does not name.
     fn computes_keys(&self) -> bool {
         (self.spec).is_some_and(|spec| spec.has(SCRIPT) || matches!(spec.name, "sort" | "sort_ro"))
     }
@@ -270,7 +272,7 @@ impl Command<'_> {
     }
 }
 
-/// Reads up to the first command.
+/// Returns a reader at the job's first command, after passing each watched key to `on_watched`.
 fn open<'a>(job: &'a Job, mut on_watched: impl FnMut(&'a [u8], u64)) -> Option<Reader<'a>> {
     let mut reader = job.body();
     if job.is_transaction() {
@@ -322,7 +324,7 @@ impl JobBuilder {
         self.push_for(None, words);
     }
 
-    /// Adds a command, and what its caller may do. Leaders of release 0.3 know no callers.
+    /// Adds a command with the rights of its caller. Leaders of release 0.3 don't understand such a command.
     pub fn push_for(
         &mut self,
         caller: Option<&Caller>,
@@ -380,7 +382,7 @@ mod tests {
 
     #[test]
     fn a_command_without_words_ends_the_search_for_keys() {
-        // Read from the wrong place, this word is a command of 2^63 words.
+        // If the search went on out of step, it would read this word as a command of 2^63 words.
         let mut builder = JobBuilder::pipeline();
         builder.push([""; 0]);
         builder.push([b"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01\x04mget"]);

@@ -18,9 +18,10 @@ use crate::protocol::caller::Caller;
 use crate::protocol::reply::{Encoder, Reply};
 use crate::protocol::word::Word;
 
+/// The [`Language`] that runs Redis jobs at a bucket's leader.
 #[derive(Default)]
 pub struct Redis {
-    /// Without one, scripts are refused.
+    /// The interpreter of scripts. Without one, scripts are refused.
     pub interpreter: Option<Rc<dyn Interpreter>>,
 }
 
@@ -100,7 +101,7 @@ impl Language for Redis {
     }
 }
 
-/// For the keys that have expired or were evicted outside a command.
+/// Publishes the notifications for keys that have expired or were evicted outside a command.
 fn notify_of_deletions(tx: &Tx) {
     if tx.has_events() {
         notify(tx, "", &[]);
@@ -110,7 +111,7 @@ fn notify_of_deletions(tx: &Tx) {
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     let (mut commands, mut encoder) = (job.commands().peekable(), Encoder::default());
-    // Additions that have failed together.
+    // The commands of a batch of additions that has failed. They run again one by one.
     let mut singles = Vec::new().into_iter();
     let mut is_first = true;
     loop {
@@ -149,7 +150,8 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
             return answer(tx, &mut encoder, &Reply::NilArray, 0);
         }
     }
-    // A full disk or bucket refuses the whole. Otherwise a transaction that moves something would only take it away.
+    // A full disk or bucket refuses the whole transaction. Otherwise one that moves data would delete it at the source
+    // and fail to add it at the target.
     if let Err(full) = tx.check_room() {
         for words in job.commands() {
             tx.work(1 + words.len() / 16).await;
@@ -173,7 +175,7 @@ fn answer(tx: &Tx, encoder: &mut Encoder, reply: &Reply, depth: usize) -> torc_t
     tx.reply(|out, bytes_max| encoder.push(out, reply, depth, bytes_max).is_ok())
 }
 
-/// See [`Language::listed_page`](torc_txn::Language::listed_page).
+/// [`Language::listed_page`] for a pipeline: only a single SCAN or `TORC.KEYSPACE` lists a page.
 fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
     let mut commands = job.commands();
     let words = commands.next().filter(|_| commands.next().is_none())?;

@@ -1,7 +1,7 @@
 //! Encodes the typed operations of [`torc_txn::kv`], and those of backups, as one-command jobs for the leader.
 //!
-//! Leaders of every release run these commands, and replay their stored answers. `commands/values.rs` and
-//! `commands/locks.rs` are the other end.
+//! Leaders of every release run these commands, and replay their stored answers, so their words must not change. The
+//! handlers are in `commands/kv/` and `commands/backup/`.
 
 use bytes::Bytes;
 use torc_txn::kv::{Found, Listing, Value, Write, Written};
@@ -11,43 +11,44 @@ use torc_txn::{ChangeCursor, Job, Replies};
 use crate::jobs::encoding::JobBuilder;
 use crate::protocol::reply::{RedisReplies, Reply};
 
-/// An operation, with the type of its result.
+/// An operation. The doc of each variant ends with the type of its result.
 #[derive(Clone, Copy, Debug)]
 pub enum Operation<'a> {
     /// The string at a key: `Option<Found>`.
     Get(&'a [u8]),
-    /// [`Written`].
+    /// Writes a string: [`Written`].
     Put(Write<'a>, Value<'a>),
-    /// [`Written`].
+    /// Deletes a key: [`Written`].
     Delete(Write<'a>),
-    /// So many keys from a cursor on: `Listing<Bytes>`.
+    /// Lists up to this many keys from a cursor on: `Listing<Bytes>`.
     List(u32, Option<&'a [u8]>),
-    /// The token, unless another owner holds the lock: `Option<u64>`.
+    /// Takes a lock, and returns its token unless another owner holds it: `Option<u64>`.
     Lock {
         name: &'a [u8],
         owner: &'a [u8],
         ttl_ms: u64,
     },
-    /// Whether the token held the lock: `bool`.
+    /// Gives a lock a new ttl, and returns whether the token held it: `bool`.
     Renew { name: &'a [u8], token: u64, ttl_ms: u64 },
-    /// Whether the token held the lock: `bool`.
+    /// Frees a lock, and returns whether the token held it: `bool`.
     Unlock { name: &'a [u8], token: u64 },
-    /// So many keys from a cursor on, each with an encoded [`Piece`](crate::Piece): `Listing<(Bytes, Bytes)>`.
+    /// Exports up to this many keys from a cursor on, each with an encoded [`Piece`](crate::Piece):
+    /// `Listing<(Bytes, Bytes)>`.
     Export(u32, Option<&'a [u8]>),
-    /// A key and one of its pieces. False if the key exists and was left alone: `bool`.
+    /// Imports one piece of a key, and returns false if the key exists and was left alone: `bool`.
     Import(&'a [u8], &'a [u8]),
-    /// The keys that have changed after a cursor, in the group that begins at this slot: [`Changes`]. Its call may wait
-    /// for some.
+    /// Lists the keys that have changed after a cursor, in the group that begins at this slot. The job may wait until
+    /// there are some: [`Changes`].
     Changed(u16, ChangeCursor),
 }
 
 /// What [`Operation::Changed`] finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes {
-    /// `None` if any key may have changed.
+    /// The changed keys; `None` if they are unknown, so that any key may have changed.
     pub keys: Option<Vec<Bytes>>,
     pub next: ChangeCursor,
-    /// The group has no slot from this one on.
+    /// The end of the group's range of slots, exclusive.
     pub end: u16,
 }
 
@@ -58,15 +59,15 @@ pub enum Refusal {
     WrongKind,
     /// The request id was used for another write of the key.
     RequestIdReused,
-    /// With the leader's error message.
+    /// The disk or the bucket is full. The text is the leader's error message.
     DiskFull(String),
     /// The client has made a mistake.
     Invalid(String),
-    /// The client has made none, and may ask again.
+    /// The failure is not the client's mistake, and it may ask again.
     Unavailable(String),
 }
 
-/// What an operation results in.
+/// A type that can be the result of an operation.
 pub trait Output: Sized {
     /// `None` if the reply has another shape.
     fn of_reply(reply: Reply) -> Option<Self>;
@@ -78,7 +79,7 @@ impl Operation<'_> {
         self.added_to(&JobBuilder::pipeline()).finish()
     }
 
-    /// The same for a read that is to tell the bucket's revision too. See [`result_at_revision`].
+    /// Like [`Self::job`], for a read that is to return the bucket's revision too. See [`result_at_revision`].
     pub fn job_at_revision(self) -> Job {
         let mut builder = self.added_to(&JobBuilder::transaction(&[]));
         let key = match self {
@@ -143,17 +144,17 @@ pub fn import_job<'a>(pieces: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) ->
     builder.finish()
 }
 
-/// What came of the operations of a pipeline, each as by [`result`]. A job that has ended early has fewer.
+/// The [`result`] of each operation of a pipeline. A job that has ended early has fewer results than operations.
 pub fn results<T: Output>(replies: &Replies) -> Vec<Option<Result<T, Refusal>>> {
     replies.decode().into_iter().flatten().map(result_of).collect()
 }
 
-/// What came of an operation. The replies may come from another node: `None` if they have an unknown form.
+/// The result of a job's one operation. The replies may come from another node: `None` if they have an unknown form.
 pub fn result<T: Output>(replies: &Replies) -> Option<Result<T, Refusal>> {
     result_of(replies.decode()?.into_iter().next()?)
 }
 
-/// The same with the bucket's revision, unless the whole job was refused.
+/// Like [`result`], with the bucket's revision unless the whole job was refused.
 pub fn result_at_revision<T: Output>(replies: &Replies) -> Option<(Result<T, Refusal>, Option<u64>)> {
     match replies.decode()?.into_iter().next()? {
         error @ Reply::Error(_) => Some((result_of(error)?, None)),

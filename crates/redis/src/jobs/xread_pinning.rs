@@ -8,7 +8,8 @@ use crate::jobs::encoding::JobBuilder;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// For an `XREAD BLOCK` with a `$`: the job that finds the newest ids. Pass its reply to [`pinned`].
+/// For an `XREAD BLOCK` with a `$`, returns the job that finds the newest id of each such stream. Pass its reply to
+/// [`pinned`].
 ///
 /// A job that waits is run again when an entry comes. By then `$` would mean that entry, and the reader would miss it.
 pub fn pin_job(words: &[Bytes]) -> Option<Job> {

@@ -1,4 +1,4 @@
-//! An item of memcached: a string whose CAS value is its revision. What else it has is in its content type.
+//! An item of memcached: a string whose CAS value is its revision. Its other metadata is kept in its content type.
 //!
 //! ```text
 //! application/x-memcached [; flags=N] [; cas=N; revision=N] [; stale=1] [; claimed=1]
@@ -12,7 +12,7 @@ use crate::memcached::number;
 use crate::protocol::error::{Error, Result};
 
 const CONTENT_TYPE: &str = "application/x-memcached";
-/// A longer time to live is a date.
+/// memcached takes a larger `exptime` as a date, in seconds since 1970.
 const TTL_SECONDS_MAX: i64 = 30 * 86_400;
 pub(super) const KEY_BYTES_MAX: usize = 250;
 pub(super) const NOT_A_NUMBER: &str = "CLIENT_ERROR cannot increment or decrement non-numeric value";
@@ -21,13 +21,13 @@ pub(super) const NOT_A_NUMBER: &str = "CLIENT_ERROR cannot increment or decremen
 pub(super) struct Item {
     pub head: Head,
     pub flags: u64,
-    /// One that a client has chosen. It holds until the revision changes.
+    /// A CAS value that a client has chosen. It holds until the key's revision changes.
     pub chosen_cas: Option<u64>,
-    /// It was invalidated.
+    /// A client has invalidated the item, with the meta flag `I`.
     pub is_stale: bool,
-    /// A client was told to fetch it anew.
+    /// One client was told to recompute the item (the meta flag `W`), so others need not.
     pub is_claimed: bool,
-    /// Its time has passed already.
+    /// The item's expiry is in the past, so writing the item deletes it.
     is_over: bool,
 }
 
@@ -48,9 +48,9 @@ pub(super) struct Store<'a> {
     pub flags: u64,
     pub time: i64,
     pub compare: Option<u64>,
-    /// An older `compare` stores the value as stale.
+    /// If `compare` is older than the item's CAS value, the new value is stored all the same, and marked as stale.
     pub may_be_stale: bool,
-    /// An append to no item creates one with this time.
+    /// An append or prepend to a missing item creates it, with this `exptime`.
     pub time_if_absent: Option<i64>,
     pub chosen_cas: Option<u64>,
 }
@@ -108,7 +108,7 @@ impl Item {
         self.chosen_cas.unwrap_or(self.head.revision)
     }
 
-    /// -1 for ever.
+    /// The seconds until the item expires, rounded up; -1 if it never does.
     pub(super) fn ttl_seconds(&self, tx: &Tx) -> i64 {
         let left = |expiry: Expiry| expiry.at_ms.saturating_sub(tx.moment().time_ms).div_ceil(1_000) as i64;
         self.head.expiry.map_or(-1, left)
@@ -126,7 +126,7 @@ impl Item {
         self.head.expiry = ttl_ms.map(|ms| tx.expiry_in(ms.max(0) as u64));
     }
 
-    /// Writes it with a new CAS value.
+    /// Writes the item with a new CAS value.
     pub(super) async fn write(&mut self, tx: &Tx, key: &[u8], chosen_cas: Option<u64>) -> Result<()> {
         tx.check_value(self.head.body.len())?;
         (self.chosen_cas, self.head.revision) = (chosen_cas, tx.revision());
@@ -137,7 +137,7 @@ impl Item {
         Ok(tx.put_head(key, &self.head).await?)
     }
 
-    /// Writes it with the CAS value that it has.
+    /// Writes the item, and keeps its CAS value.
     pub(super) async fn amend(&mut self, tx: &Tx, key: &[u8]) -> Result<()> {
         self.describe();
         match tx.head(key).await? {
@@ -166,7 +166,7 @@ impl Item {
         }
     }
 
-    /// A sum wraps at 64 bits, and a difference stops at 0.
+    /// Increments or decrements the value. A sum wraps at 64 bits, and a difference stops at 0.
     pub(super) fn count(&mut self, is_up: bool, step: u64) -> Result<()> {
         let old: u64 = number(self.head.body.trim_ascii()).ok_or(Error::fixed(NOT_A_NUMBER))?;
         let new = if is_up {

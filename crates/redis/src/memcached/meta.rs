@@ -11,12 +11,12 @@ use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten
 use crate::memcached::{Answer, BAD_LINE, number};
 use crate::protocol::error::{Error, Result};
 
-/// memcached takes each of them in any command. `P` and `L` are for proxies.
+/// The known flags. memcached accepts each of them in any command. `P` and `L` are for proxies.
 const FLAGS: &[u8] = b"bcfkqstuvxCDEFIJLMNOPRT";
 const OPAQUE_BYTES_MAX: usize = 32;
 
 struct Request<'a> {
-    /// As the client wrote it.
+    /// The key as the client wrote it, which may be in base 64.
     key_word: &'a [u8],
     key: Vec<u8>,
     flags: &'a [&'a [u8]],
@@ -86,7 +86,7 @@ impl<'a> Request<'a> {
         self.word(letter).map(|word| number(word).ok_or_else(bad)).transpose()
     }
 
-    /// Writes the code, and what the flags ask for, in their order.
+    /// Writes a response line: the code, the values that the flags ask for in their order, and `more`.
     fn answer(&self, tx: &Tx, code: &str, item: Option<&Item>, more: &str, answer: &mut Answer) {
         let mut line = code.as_bytes().to_vec();
         for flag in self.flags {
@@ -109,7 +109,7 @@ impl<'a> Request<'a> {
         answer.line(&[&item.head.body]);
     }
 
-    /// The item, unless it has another CAS value than the client's.
+    /// Reads the item, unless the flag `C` gives another CAS value than it has.
     async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, NotWritten>> {
         let compare: Option<u64> = self.number(b'C')?;
         Ok(match Item::read(tx, &self.key).await? {
@@ -119,7 +119,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The first client to find an item missing, stale or about to expire wins the right to fetch it anew.
+/// Runs `mg`. The first client to find an item missing, stale or about to expire wins the right to recompute it.
 async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> {
     let (key, time, recache) = (&request.key, request.number(b'T')?, request.number::<i64>(b'R')?);
     let (mut item, is_new) = match (Item::find(tx, key).await?, request.number(b'N')?) {
@@ -134,7 +134,7 @@ async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> 
         }
     };
     let is_ending = recache.is_some_and(|seconds| (0..seconds).contains(&item.ttl_seconds(tx)));
-    // A plain read may claim a stale item too: if it runs twice, the item is only fetched later.
+    // An `mg` that was sent as a read may claim a stale item too. If it runs twice, the item is only recomputed later.
     let has_won = !item.is_claimed && (is_new || is_ending || item.is_stale) && !tx.moment().keeps_expired;
     let marks = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
     let more = String::from_iter(marks.into_iter().filter_map(|(is_set, mark)| is_set.then_some(mark)));
@@ -226,7 +226,7 @@ async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Ite
         .await?
         .is_some_and(|item| item.head.body.is_empty())
     {
-        // memcached says so before it compares.
+        // memcached reports an empty value before it compares CAS values.
         return Err(Error::fixed(NOT_A_NUMBER));
     }
     let mut item = match (request.compared(tx).await?, request.number(b'N')?) {

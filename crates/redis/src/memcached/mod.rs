@@ -29,7 +29,7 @@ pub fn words_of(line: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     line.split(|byte| *byte == b' ').filter(|word| !word.is_empty())
 }
 
-/// A number of the protocol.
+/// Parses a decimal number in a command line.
 pub fn number<T: FromStr>(word: &[u8]) -> Option<T> {
     std::str::from_utf8(word).ok()?.parse().ok()
 }
@@ -86,7 +86,7 @@ impl Answer {
     }
 }
 
-/// `line data`
+/// `TORC.MCREAD line data` or `TORC.MCWRITE line data`: answers the bytes for the client, and the counts for `stats`.
 async fn run(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (line, data, mut answer) = (&words[1], &words[2], Answer::default());
     if writes(line) && !words[0].eq_ignore_ascii_case(b"torc.mcwrite") {

@@ -26,7 +26,7 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
             ]);
             Ok(())
         }
-        // A key may be called so too.
+        // `noreply` is an option only after other words, since a key may have that name too.
         (_, [words @ .., b"noreply"]) if !words.is_empty() || name == b"flush_all" => {
             change(tx, name, words, data, answer).await.map(drop)
         }

@@ -1,6 +1,6 @@
-//! What the caller of a script may do. A script runs at the leader, far from the connection, so its job carries that in
-//! the place of the command's name. No command has such a name: a client can't send one, and a leader that does not
-//! know the form runs nothing.
+//! The rights of the client that sent a script. A script runs at the leader, far from the connection, so the job
+//! carries those rights in the word that normally holds the command's name. No command has such a name: a client can't
+//! send one, and a leader that does not know this form runs nothing.
 //!
 //! ```text
 //! 0x00 | name | space | `w` if it may write, else `r` | (space | channel, or a prefix and `*`)...
@@ -13,7 +13,7 @@ use crate::protocol::word::Word;
 
 const MARK: u8 = 0;
 
-/// The rights of a client of a secured node, as far as a script needs them. It may read the bucket.
+/// The rights of a client of a secured node, as far as a script needs them. Reading the bucket is always among them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller(Bytes);
 
@@ -27,12 +27,12 @@ impl Caller {
         Self(text.into())
     }
 
-    /// What stands in a job for the name of a command that it has sent.
+    /// The word that replaces a command's name in a job: the name, followed by these rights.
     pub(crate) fn sign(&self, name: &[u8]) -> Vec<u8> {
         [&[MARK], name, b" ", &self.0].concat()
     }
 
-    /// The name of a command in a job, signed or not.
+    /// The command's name in the first word of a job's command, whether or not that word carries rights.
     pub(crate) fn name_in(word: &[u8]) -> &[u8] {
         match word {
             [MARK, signed @ ..] => signed.split(|byte| *byte == b' ').next().unwrap_or(signed),
@@ -40,7 +40,7 @@ impl Caller {
         }
     }
 
-    /// The caller of a command in a job, if it has one. The command gets its name back.
+    /// Takes the rights out of a command's first word, if it has any, and leaves the plain name there.
     pub(crate) fn take_from(words: &mut [Bytes]) -> Option<Self> {
         let first = words.first_mut().filter(|first| first.first() == Some(&MARK))?;
         let space = first.iter().position(|byte| *byte == b' ')?;
@@ -49,7 +49,7 @@ impl Caller {
         Some(caller)
     }
 
-    /// The most bytes that it adds to a command in a job.
+    /// The most bytes that these rights add to a command in a job.
     pub fn bytes(&self) -> usize {
         self.0.len() + 4
     }
@@ -81,8 +81,8 @@ impl Caller {
     }
 }
 
-/// A secured node keeps every name for Sentinel that looks like one of its events. `torc_core::access` has the same
-/// rule for connections, and a test of the Redis port compares the two.
+/// A secured node reserves every channel whose name looks like one of Sentinel's events. `torc_core::access` has the
+/// same rule for connections, and a test of the Redis port compares the two.
 fn is_reserved(channel: &[u8]) -> bool {
     match channel {
         [b'+' | b'-', event @ ..] => !event.is_empty() && event.iter().all(|byte| matches!(byte, b'a'..=b'z' | b'-')),

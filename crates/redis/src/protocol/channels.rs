@@ -9,7 +9,7 @@ pub const CLIENTS_CHANNEL: &[u8] = b"\xffclients\xff";
 const SENTINEL_CHANNEL_REFUSAL: &str =
     "ERR this channel is Sentinel's: a message on it could send other clients to any address; publish to another one";
 
-/// Sentinel's events, without the `+` or `-` before them. Some clients take any of them for a reason to connect anew.
+/// Sentinel's events, without the `+` or `-` before them. Some clients reconnect when they get any of them.
 #[rustfmt::skip]
 const SENTINEL_EVENTS: &[&str] = &[
     "switch-master", "sdown", "odown", "slave", "sentinel", "dup-sentinel", "reboot", "reset-master", "role-change",
@@ -18,7 +18,7 @@ const SENTINEL_EVENTS: &[&str] = &[
     "new-epoch",
     "redirect-to-master", "config-update-from", "sentinel-address-switch", "sentinel-address-update",
 ];
-/// Families of such events.
+/// Every event that begins with one of these is Sentinel's too.
 const SENTINEL_PREFIXES: &[&str] = &["failover-end", "failover-state-", "failover-abort-", "slave-reconf-"];
 
 /// True if Sentinel's clients act on messages of this channel. Other names may begin with `+` too, such as phone
@@ -35,7 +35,7 @@ pub fn is_sentinel_channel(channel: &[u8]) -> bool {
     }
 }
 
-/// Why no client may publish to this channel, if that is so.
+/// The error for a client that publishes to a reserved channel; `None` if the channel is not reserved.
 pub fn refusal_of_channel(channel: &[u8]) -> Option<&'static str> {
     if channel == CLIENTS_CHANNEL {
         return Some("ERR this channel is for messages between nodes; publish to another one");

@@ -1,24 +1,25 @@
-//! Redis's glob patterns: `*`, `?`, `[a-c]`, `[^x]`, `\` before a literal. Linear in time for all but nested stars, and
-//! those go back only to the last one.
+//! Redis's glob patterns: `*`, `?`, `[a-c]`, `[^x]`, and `\` before a literal. After a mismatch the matcher backtracks
+//! only to the last star, so no pattern takes exponential time.
 
 /// True if all of `text` matches `pattern`. For a client's pattern, bound [`steps_max`] first.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_within(pattern, text, &mut { usize::MAX }) == Some(true)
 }
 
-/// The same within so many steps, which it counts off. `None` if they were not enough.
+/// Like [`matches()`], within a budget of steps, which it decreases. `None` if the budget runs out first.
 pub fn matches_within(pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
     Matching::default().advance(pattern, text, steps)
 }
 
-/// The most steps that a text of so many bytes takes. What stands between two stars is tried at every byte.
+/// The most steps that matching a text of this length can take. The part of a pattern between two stars is tried at
+/// every byte of the text.
 pub fn steps_max(pattern: &[u8], text_bytes: usize) -> usize {
     let tail = pattern.splitn(2, |&byte| byte == b'*').nth(1).unwrap_or_default();
     let tries = if tail.contains(&b'*') { text_bytes } else { tail.len() };
     pattern.len() + 1 + tries * (tail.len() + 1)
 }
 
-/// A comparison that can be interrupted: it may take the product of both lengths.
+/// A match in progress. It can be interrupted, because its steps may be as many as the product of both lengths.
 #[derive(Default)]
 pub(crate) struct Matching {
     at: usize,
@@ -35,7 +36,7 @@ struct Star {
 }
 
 impl Matching {
-    /// Looks at about `steps` bytes of the pattern, and counts them off. `None` if they were not enough.
+    /// Examines about `steps` more bytes of the pattern, and decreases `steps`. `None` if the match is still undecided.
     pub(crate) fn advance(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
         while *steps > 0 {
             *steps -= 1;
@@ -82,7 +83,7 @@ fn one(pattern: &[u8], at: usize, byte: u8) -> (bool, usize) {
     }
 }
 
-/// `[…]`; one that is not closed ends with the pattern.
+/// Matches a byte against a class `[…]`. A class that is not closed ends with the pattern.
 fn class(pattern: &[u8], mut at: usize, byte: u8) -> (bool, usize) {
     let is_negated = pattern.get(at) == Some(&b'^');
     if is_negated {

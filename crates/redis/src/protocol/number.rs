@@ -1,8 +1,8 @@
 //! Numbers as Redis reads them: the one canonical spelling, no blanks, no plus sign, no leading zeros.
 
-/// Redis reads no longer float either.
+/// The longest text that is read as a float, as in Redis.
 const FLOAT_BYTES_MAX: usize = 5 * 1024;
-/// The decimal places of a sum.
+/// The decimal places to which [`float_sum`] is exact.
 const PLACES: u32 = 17;
 
 /// A signed 64-bit number.
@@ -43,7 +43,7 @@ pub fn cursor(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// A float. `inf` is one; `nan` and numbers beyond the range of a double are not.
+/// Parses a float. Accepts `inf`, but not `nan` or numbers beyond the range of a double.
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
     if text.len() > FLOAT_BYTES_MAX {
         return None;

@@ -11,9 +11,9 @@ use crate::protocol::error::Error;
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    /// No string.
+    /// The null reply in place of a string.
     Nil,
-    /// No array. RESP3 does not tell it from `Nil`.
+    /// The null reply in place of an array. RESP3 does not tell it from `Nil`.
     NilArray,
     /// A line such as `OK`.
     Status(Bytes),
@@ -21,21 +21,21 @@ pub enum Reply {
     Error(Bytes),
     /// An integer.
     Integer(i64),
-    /// A string in RESP2.
+    /// A double in RESP3, a string in RESP2.
     Double(f64),
     /// Any bytes.
     Bulk(Bytes),
     /// Replies in order.
     Array(Vec<Reply>),
-    /// An array in RESP2.
+    /// A set in RESP3, an array in RESP2.
     Set(Vec<Reply>),
-    /// A flat array in RESP2.
+    /// A map in RESP3, a flat array in RESP2.
     Map(Vec<(Reply, Reply)>),
     /// A flat array in RESP2, an array of pairs in RESP3.
     Pairs(Vec<(Reply, Reply)>),
     /// An array of pairs in RESP2, a map in RESP3.
     Keyed(Vec<(Reply, Reply)>),
-    /// 1 or 0 in RESP2.
+    /// A boolean in RESP3, the integer 1 or 0 in RESP2.
     Bool(bool),
     /// Digits; a string in RESP2.
     BigNumber(Bytes),
@@ -72,7 +72,7 @@ impl Reply {
         Self::unsigned(count as u64)
     }
 
-    /// A revision or a time as an integer.
+    /// An unsigned number, such as a length, a revision or a time. It is capped at `i64::MAX`.
     pub fn unsigned(number: u64) -> Self {
         Self::Integer(i64::try_from(number).unwrap_or(i64::MAX))
     }
@@ -131,20 +131,20 @@ impl RedisReplies for Replies {
     }
 }
 
-/// Encodes no more than `Replies::decode` accepts.
+/// Encodes the replies of one job, and refuses more items or deeper nesting than `Replies::decode` accepts.
 #[derive(Default)]
 pub(crate) struct Encoder {
     items: usize,
 }
 
 impl Encoder {
-    /// The next `count` replies are an array.
+    /// Begins an array that consists of the next `count` replies.
     pub(crate) fn begin_array(&mut self, out: &mut Vec<u8>, count: usize) {
         self.items += 1;
         push_number(out, b'*', count as u64);
     }
 
-    /// After an error the caller must cut off what was appended.
+    /// Appends a reply. After an error the caller must cut off the part that was appended.
     pub(crate) fn push(
         &mut self,
         out: &mut Vec<u8>,
@@ -189,7 +189,7 @@ impl Encoder {
         if out.len() > bytes_max { Err(TooLarge) } else { Ok(()) }
     }
 
-    /// It is appended whatever the limits.
+    /// Appends an error reply, even if the limits are exhausted.
     pub(crate) fn push_error(out: &mut Vec<u8>, error: Error) {
         if let Reply::Error(text) = error.into() {
             push_text(out, b'-', &text);

@@ -1,4 +1,5 @@
-//! The client's side of RESP2: commands out, replies in. A server's stream to its replicas has the form of replies too.
+//! The client's side of RESP2: writes commands and reads replies. The stream that a Redis server sends to its replicas
+//! can be read as replies too.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
@@ -9,7 +10,7 @@ use crate::protocol::number;
 use crate::protocol::reply::Reply;
 
 const LINE_BYTES_MAX: u64 = 64 << 10;
-/// The memory of one reply: twice the longest string that Redis takes by default.
+/// The most memory that one reply may take: twice the longest string that Redis accepts by default.
 const REPLY_BYTES_MAX: u64 = 1 << 30;
 
 /// Appends a command.

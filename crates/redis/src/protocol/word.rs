@@ -4,7 +4,7 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 
 pub(crate) trait Word {
-    /// True if the word is `lower`, in any case.
+    /// True if the word equals `lower`, ignoring case.
     fn is(&self, lower: &str) -> bool;
     fn integer(&self) -> Result<i64>;
     fn float(&self) -> Result<f64>;

@@ -23,13 +23,14 @@ const DATABASE: u8 = 254;
 const END: u8 = 255;
 /// Older files have no checksum.
 const CHECKSUM_VERSION_MIN: u32 = 5;
-/// Redis's own default limit.
+/// The longest string that is read, which is Redis's default limit too.
 const STRING_BYTES_MAX: u64 = 512 << 20;
-/// A piece ends after so much. Its elements come in any order, so each may rewrite a few records.
+/// A piece ends after this many elements or bytes. Elements come in any order, so importing each may rewrite a few
+/// records.
 const PIECE_ELEMENTS: usize = 1_000;
 const PIECE_BYTES: usize = 1 << 20;
 
-/// What a file holds, in its order.
+/// One item of an RDB file. The items are reported in the file's order.
 #[derive(Debug)]
 pub enum Found {
     /// A key, or a part of a large one.
@@ -48,7 +49,7 @@ pub enum Found {
     FirstDatabase(u64),
 }
 
-/// True if a file that begins so is meant to be RDB.
+/// True if these first bytes of a file are the magic number of RDB.
 pub fn is_file(start: &[u8]) -> bool {
     start.first_chunk().and_then(version_in).is_some()
 }
@@ -124,7 +125,7 @@ pub fn read_file<E: From<Damage>>(
     Ok(())
 }
 
-/// Passes over what only matters to Redis's own memory.
+/// Skips the data of an opcode that only matters to a running Redis, such as a key's idle time.
 fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
     match opcode {
         KEY_METADATA if input.version >= VALKEY_VERSION_MIN => {
@@ -142,7 +143,7 @@ fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
     }
 }
 
-/// Gives each piece to `give`, after its number.
+/// Reads one key's value, and passes each of its pieces to `give` with the piece's number.
 fn read_key<E: From<Damage>>(
     encoding: u8,
     input: &mut Input<impl Read>,

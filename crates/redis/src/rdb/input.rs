@@ -1,4 +1,4 @@
-//! The lengths and strings of RDB, read from any source. No length is believed before its bytes have come.
+//! The lengths and strings of RDB, read from any source. A length is not trusted until its bytes have arrived.
 //!
 //! ```text
 //! length:  00llllll  |  01llllll llllllll  |  80, u32 BE  |  81, u64 BE
@@ -13,14 +13,14 @@ use crc_fast::{CrcAlgorithm, Digest};
 use crate::collection::stream_id::StreamId;
 use crate::rdb::Damage;
 
-/// Memory for a longer string is taken as it arrives.
+/// Up to this size a string is allocated at once. A longer one grows as its bytes arrive.
 const TRUSTED_BYTES_MAX: u64 = 64 << 10;
 
 pub(super) struct Input<R> {
     pub version: u32,
     /// The key that is being read, for errors.
     pub key: Option<Bytes>,
-    /// What all further compressed strings may unpack to. LZF makes 88 bytes of one.
+    /// How many bytes all further compressed strings may unpack to. LZF can expand one byte to 88.
     pub unpacked_bytes_left: u64,
     source: R,
     offset: u64,
@@ -55,7 +55,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Of all that was read.
+    /// The checksum of all bytes read so far.
     pub(super) fn checksum(&self) -> u64 {
         self.digest.finalize()
     }
@@ -79,7 +79,7 @@ impl<R: Read> Input<R> {
         self.length_after(first)
     }
 
-    /// An id as two lengths.
+    /// Reads a stream id, which is encoded as two lengths.
     pub(super) fn id(&mut self) -> Result<StreamId, Damage> {
         Ok(StreamId::new(self.length()?, self.length()?))
     }

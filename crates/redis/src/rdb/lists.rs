@@ -11,8 +11,8 @@ use bytes::Bytes;
 use crate::protocol::number;
 
 const END: u8 = 0xff;
-/// Redis 7 takes a byte more than Redis 8 and Valkey for the backward length of such a text. A server that restores the
-/// other's form may crash.
+/// The lengths of texts whose backward length takes one byte more in Redis 7 than in Redis 8 and Valkey. A server that
+/// restores the other's form may crash.
 pub(super) const DISPUTED_LENGTHS: [usize; 2] = [(1 << 14) - 6, (1 << 21) - 6];
 
 #[derive(Clone, Copy)]
@@ -28,7 +28,7 @@ pub(super) struct Items<'a> {
     layout: Layout,
     whole: &'a Bytes,
     rest: &'a [u8],
-    /// Of the integers of an intset.
+    /// The width in bytes of an intset's integers.
     width: usize,
 }
 
@@ -86,7 +86,7 @@ impl<'a> Items<'a> {
         (said == length).then_some(item)
     }
 
-    /// The lengths of its strings are big-endian.
+    /// Reads an item of a ziplist. The lengths of its strings are big-endian.
     fn of_ziplist(&mut self) -> Option<Bytes> {
         if self.byte()? == 0xfe {
             self.array::<4>()?;

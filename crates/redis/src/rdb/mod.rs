@@ -32,10 +32,10 @@ const LIBRARY: u8 = 245;
 /// Valkey counts its versions from here, and has other types than Redis from 22 on.
 const VALKEY_VERSION_MIN: u32 = 80;
 
-/// Why bytes can't be read.
+/// Why RDB data can't be read.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// How many of them were read.
+    /// How many bytes were read before the damage was noticed.
     pub offset: u64,
     /// The key that was being read.
     pub key: Option<Bytes>,
@@ -62,7 +62,7 @@ impl From<Damage> for Error {
     }
 }
 
-/// The part of a payload before its version, and that version.
+/// Verifies a payload's checksum, and returns a reader of its body that knows the payload's version.
 fn open(payload: &[u8]) -> Result<Input<&[u8]>, Error> {
     const BAD_PAYLOAD: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
     let (covered, checksum) = payload.split_last_chunk().ok_or(BAD_PAYLOAD)?;
@@ -94,7 +94,7 @@ pub(crate) fn restore(payload: &[u8], take: &mut dyn FnMut(Element) -> Result<()
     Ok(kind)
 }
 
-/// The texts in a payload of FUNCTION DUMP.
+/// Gives the source text of each library in a payload of FUNCTION DUMP to `take`.
 pub(crate) fn restore_libraries(payload: &[u8], take: &mut dyn FnMut(Bytes) -> Result<(), Error>) -> Result<(), Error> {
     let mut input = open(payload)?;
     while !input.is_at_end() {

@@ -19,12 +19,12 @@ use crate::rdb::values::{EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAMS, ST
 const REDIS_5: u16 = 9;
 const REDIS_7_0: u16 = 10;
 const REDIS_7_4: u16 = 12;
-/// As many as Redis puts into a node of a stream by default.
+/// The entries in each node of a dumped stream. This is Redis's default.
 const NODE_ENTRIES: usize = 100;
 
 struct Output(Vec<u8>);
 
-/// The rows of one consumer group.
+/// The pending entries and the consumers of one consumer group.
 #[derive(Default)]
 struct GroupState<'a> {
     pending: BTreeMap<StreamId, Delivery>,

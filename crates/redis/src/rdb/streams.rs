@@ -19,10 +19,10 @@ use crate::rdb::lists::{Items, Layout};
 use crate::rdb::values::Take;
 
 const DELETED: i64 = 1;
-/// An entry has the names of its node.
+/// The flag of an entry that has the same field names as its node, and so stores only values.
 pub(super) const SAME_NAMES: i64 = 2;
-/// The first revisions that have the counts of Redis 7.0, the times of 7.2, the producers of 8.6, and the entries that
-/// a consumer has given back of 8.8.
+/// The revisions of the encoding that added the counts of Redis 7.0, the active times of 7.2, the producers of 8.6, and
+/// the entries that a consumer has given back of 8.8.
 const WITH_COUNTS: usize = 1;
 const WITH_ACTIVE_TIMES: usize = 2;
 const WITH_PRODUCERS: usize = 3;
@@ -66,7 +66,7 @@ fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Re
     Ok(())
 }
 
-/// Reads the front of a node, and returns a reader at its names with their number.
+/// Reads the header of a node. Returns a reader positioned at its field names, and their number.
 fn names<'a>(items: &mut Items<'a>) -> Option<(Items<'a>, i64)> {
     let count = items.integer().and(items.integer()).and(items.integer())?;
     let names = items.clone();
@@ -139,13 +139,13 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
         read_ids(input, name, take)?;
     }
     if revision >= WITH_RETURNED {
-        // They wait at a consumer without a name, until another one claims them.
+        // Entries that were given back are assigned to a consumer with an empty name, until another one claims them.
         read_ids(input, Bytes::new(), take)?;
     }
     Ok(())
 }
 
-/// What XADD remembers for some seconds to recognise a repeated entry.
+/// Skips what Redis's XADD remembers for some seconds to recognise a repeated entry.
 fn skip_producers(input: &mut Input<impl Read>) -> Result<(), Damage> {
     input.skip_lengths(2)?;
     for _ in 0..input.length()? {

@@ -85,7 +85,8 @@ pub(super) fn read<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, 
     }
 }
 
-/// One element of an encoding that counts them. The times of a hash's fields count from just before the first.
+/// Reads one element of an encoding that is not compact. In `EXPIRING_HASH`, the expiry of a field is stored as 1 plus
+/// its distance from `first_ms`, or as 0 for none.
 fn element(encoding: u8, first_ms: u64, input: &mut Input<impl Read>) -> Result<Element, Damage> {
     let later_ms = if encoding == EXPIRING_HASH {
         input.length()?.checked_sub(1)
@@ -158,7 +159,7 @@ fn compact<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, take: Ta
     Ok(())
 }
 
-/// Passes over what a module has saved, and returns the name of its type. Each value in it says what it is.
+/// Skips what a module has saved, and returns the name of its type. That needs no module, since each value has a tag.
 pub(super) fn skip_module(input: &mut Input<impl Read>) -> Result<String, Damage> {
     const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let id = input.length()?;

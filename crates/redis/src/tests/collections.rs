@@ -13,6 +13,7 @@ use crate::collection::node::Node;
 use crate::collection::trims::{BODY_PART, has_external_body};
 use crate::collection::{Body, Text};
 use crate::memory::Memory;
+use crate::protocol::error::Error;
 use crate::protocol::reply::Reply;
 
 /// Which command, two numbers for it, and some elements.
@@ -68,7 +69,7 @@ impl Bucket {
         self.run(line)[0].parse().unwrap()
     }
 
-    /// Something that changes no element. Often it leaves trims unswept, or half swept.
+    /// Does something that changes no element, such as a sweep or a copy. It often leaves trims unswept, or half swept.
     fn interlude(&mut self, choice: usize) {
         let exists = self.count("exists k".into()) > 0;
         match choice % 16 {
@@ -272,7 +273,7 @@ fn sorted_set_step(bucket: &mut Bucket, set: &mut Vec<(i64, String)>, (choice, a
     check_members(bucket, set);
 }
 
-/// Asks the commands that go by the tree of members.
+/// Checks the commands that read the tree of members against the model.
 fn check_members(bucket: &mut Bucket, set: &[(i64, String)]) {
     let scores = BTreeMap::from_iter(set.iter().map(|(score, member)| (member.clone(), score.to_string())));
     let pairs = |words: Vec<String>| {
@@ -417,10 +418,7 @@ fn a_node_that_is_its_own_child_gives_an_error() {
         .find(|(name, _)| is_first_leaf(name))
         .unwrap();
     *leaf = Bytes::from_static(&[1, 1, 0, 1, 4]);
-    assert_eq!(
-        bucket.reply("lindex k 0"),
-        crate::protocol::error::Error::DAMAGED.into()
-    );
+    assert_eq!(bucket.reply("lindex k 0"), Error::DAMAGED.into());
 }
 
 #[test]

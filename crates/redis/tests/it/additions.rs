@@ -11,7 +11,7 @@ fn job(lines: &[String]) -> Job {
     builder.finish()
 }
 
-/// As a connection does: what a job has left is sent again.
+/// Runs the lines as a pipeline. As a connection does, it sends again what a job has left undone.
 fn pipelined(memory: &mut Memory, lines: &[String]) -> Vec<Reply> {
     let (whole, mut replies) = (job(lines), Vec::new());
     while replies.len() < lines.len() {

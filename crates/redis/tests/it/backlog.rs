@@ -1,4 +1,4 @@
-//! What the expiry sweep says that it is behind with, and that writers don't outrun it.
+//! The backlog that the expiry sweep reports, and that writers don't outrun the sweep.
 
 use torc_redis::Memory;
 use torc_txn::feed::Call;

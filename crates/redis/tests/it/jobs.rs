@@ -65,7 +65,7 @@ fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
     }
 }
 
-/// A client that waited in BLPOP got WRONGTYPE, because a transaction pushed and then wrote a string there.
+/// A transaction that pushes to a key and then writes a string there must not give WRONGTYPE to a client in BLPOP.
 #[test]
 fn only_keys_that_keep_their_type_wake_waiting_clients() {
     let mut memory = Memory::new(None);

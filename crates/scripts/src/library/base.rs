@@ -62,7 +62,7 @@ pub(crate) fn plain_text(value: &Value) -> Text {
     })
 }
 
-/// True and the results, or false and what `handle` makes of the error.
+/// The results of a protected call: true and the call's results, or false and what `handle` makes of the error.
 pub(crate) fn protected(results: Results, handle: impl FnOnce(Value) -> Result<Value>) -> Results {
     match results {
         Ok(values) => {
@@ -73,7 +73,7 @@ pub(crate) fn protected(results: Results, handle: impl FnOnce(Value) -> Result<V
     }
 }
 
-/// As in Redis, the error of a command arrives as a string.
+/// As in Redis, `pcall` returns the error of a command as a string, not as a table.
 fn pcall(call: &Call) -> Results {
     protected(
         call.vm.call(call.any(1)?.clone(), call.arguments[1..].to_vec()),

@@ -19,7 +19,8 @@ pub(crate) const FUNCTIONS: Functions = &[
     ("tohex", to_hex),
 ];
 
-/// Adding 1.5 × 2⁵² rounds the number into the lowest bits. Scripts hash with what this makes of larger numbers too.
+/// Converts an argument to 32 bits. Adding 1.5 × 2⁵² rounds the number into the lowest bits of the double, as LuaBitOp
+/// does. Scripts that compute hashes rely on its results for larger numbers too.
 fn bits(call: &Call, index: usize) -> Result<i32> {
     Ok((call.number(index)? + (3u64 << 51) as f64).to_bits() as i32)
 }

@@ -1,10 +1,10 @@
-//! A string that is being built. It counts as memory, and each addition is a tick.
+//! A string that is being built. It counts as the script's memory, and the script may pause at each addition.
 
 use crate::metering::meter::Held;
 use crate::vm::value::Value;
 use crate::vm::{Result, Vm};
 
-/// A long addition may pause after each piece.
+/// Long strings are processed in pieces of this size, and the script may pause after each.
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
 pub(crate) struct Buffer<'a> {

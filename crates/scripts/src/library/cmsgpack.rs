@@ -85,7 +85,8 @@ impl Writer<'_> {
             .try_for_each(|part| self.value(&part, depth))
     }
 
-    /// A number in 1, 2, 4 or 8 bytes. Their tags are `tag` and the next three, though not every type has all four.
+    /// Writes a number of `bits` bits in 1, 2, 4 or 8 bytes, after the tag for that size: `tag` or one of the next
+    /// three. Not every type has all four sizes.
     fn sized(&mut self, tag: u8, number: u64, bits: u32) -> Result<()> {
         let bytes = bits.div_ceil(8).next_power_of_two();
         self.out.push([tag + bytes.ilog2() as u8])?;

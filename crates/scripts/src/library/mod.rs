@@ -39,7 +39,8 @@ pub(crate) fn build() -> Libraries {
     ] {
         running.set(name, library.frozen());
     }
-    // A removed key keeps its entry, so the copy that a script gets has room for these.
+    // Setting and removing these names leaves entries for them. So each script's copy of the globals has room for them
+    // without a resize.
     for name in ["_G", "KEYS", "ARGV"] {
         running.set(name, true);
     }

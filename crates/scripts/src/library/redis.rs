@@ -46,7 +46,8 @@ const CONSTANTS: &[(&str, i32)] = &[
     ("REDIS_VERSION_NUM", 0x07_00_0f),
 ];
 
-/// These functions, and what both scripts and loading libraries have.
+/// A table `redis` with these functions, and with `log` and the constants, which scripts and loading libraries both
+/// have.
 pub(crate) fn library(functions: Functions) -> Rc<Table> {
     let table = native::library(functions);
     table.set("log", Function::native(log, Value::Nil));
@@ -55,7 +56,7 @@ pub(crate) fn library(functions: Functions) -> Rc<Table> {
     table
 }
 
-/// The errors of this library are tables, and name no position.
+/// An error of the library `redis`. As in Redis, it is a table with the field `err`, and names no position.
 pub(crate) fn refuse(call: &Call, why: &str) -> Fault {
     call.vm.raise(Table::of("err", format!("ERR {why}")))
 }
@@ -96,7 +97,7 @@ fn reply_of(call: &Call, make: fn(&[u8]) -> Rc<Table>) -> Results {
     }
 }
 
-/// The first of several words is the error's code.
+/// The table that `redis.error_reply` returns. The text's first word is the error's code; a single word gets `ERR`.
 fn error_reply(text: &[u8]) -> Rc<Table> {
     let text = &text[..text.len().min(ERROR_BYTES_MAX)];
     meter::work_on(text.len());
@@ -130,7 +131,7 @@ fn set_protocol(call: &Call) -> Results {
     none()
 }
 
-/// It changes nothing: all replicas of a bucket get every write.
+/// `redis.set_repl` only checks its argument: all replicas of a bucket get every write.
 fn set_replication(call: &Call) -> Results {
     match call.value(1).to_number().unwrap_or(0.0) {
         _ if call.count() != 1 => Err(refuse(call, "redis.set_repl() requires two arguments.")),
@@ -142,7 +143,8 @@ fn set_replication(call: &Call) -> Results {
     }
 }
 
-/// Says whether the caller's grants cover a command. It may read the bucket, or the script would not run.
+/// `redis.acl_check_cmd`: whether the caller's grants cover a command. The caller may read the bucket, or the script
+/// would not run.
 fn is_allowed(call: &Call) -> Results {
     let Some(spec) = torc_redis::find(&call.text(1)?) else {
         return Err(refuse(call, "Invalid command passed to redis.acl_check_cmd()"));

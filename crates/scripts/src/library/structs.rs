@@ -22,9 +22,9 @@ struct Format<'a> {
 
 struct Field {
     letter: u8,
-    /// 0 if the value decides.
+    /// The size in bytes; 0 if it depends on the value.
     size: usize,
-    /// The bytes before it that align it.
+    /// The bytes of padding before the field.
     gap: usize,
 }
 

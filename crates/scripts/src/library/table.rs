@@ -115,7 +115,7 @@ fn sort(call: &Call) -> Results {
     none()
 }
 
-/// The standard library's sorts can't fail, and may panic if the order contradicts itself.
+/// A sort whose comparison may fail. Rust's own sorts don't allow that, and may panic if the order contradicts itself.
 fn merge_sort(items: &mut [Value], is_less: &impl Fn(&Value, &Value) -> Result<bool>) -> Result<()> {
     let (mut free, mut right) = (0, items.len() / 2);
     if right == 0 {

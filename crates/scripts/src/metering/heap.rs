@@ -2,8 +2,8 @@
 //! stack.
 //!
 //! A cycle needs an object that was changed after it was made. The script notes such objects, and empties them when it
-//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what exceeds a slice
-//! waits as [`Garbage`], and the script goes on when that is gone.
+//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what does not fit into
+//! a slice waits as [`Garbage`], and the script continues once that is freed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -11,10 +11,10 @@ use std::rc::{Rc, Weak};
 use crate::limits::SLICE_STEPS;
 use crate::metering::meter;
 
-/// Each call of `next` drops one thing.
+/// Values that wait to be freed. Each call of an iterator's `next` drops one of them.
 pub(crate) type Garbage = Vec<Box<dyn Iterator<Item = ()>>>;
 
-/// Objects that are dropped within one another. Deeper ones wait until the outermost is done.
+/// How deeply drops may nest. Deeper objects wait until the outermost drop is done.
 const DEPTH_MAX: usize = 8;
 
 thread_local! {
@@ -24,7 +24,7 @@ thread_local! {
     static LAST_ID: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Names an object in place of its address, which scripts should not learn.
+/// A new id for an object. Scripts see it in place of the object's address, which they should not learn.
 pub(crate) fn new_id() -> u64 {
     LAST_ID.set(LAST_ID.get() + 1);
     LAST_ID.get()
@@ -38,7 +38,7 @@ pub(crate) fn with_ids_after<T>(last_id: &mut u64, action: impl FnOnce() -> T) -
     result
 }
 
-/// Runs `action`, and gives back what it could not free within a slice.
+/// Runs `action`, and returns the garbage that it could not free within a slice of work.
 pub(crate) fn in_slice(action: impl FnOnce()) -> Garbage {
     STEPS_MAX.set(SLICE_STEPS);
     action();
@@ -46,7 +46,7 @@ pub(crate) fn in_slice(action: impl FnOnce()) -> Garbage {
     WAITING.take()
 }
 
-/// Goes on with what a slice has left.
+/// Continues to free the garbage that an earlier slice has left.
 pub(crate) fn free_garbage(garbage: Garbage) {
     WAITING.set(garbage);
     free(None::<()>);
@@ -70,7 +70,7 @@ pub(crate) fn free(contents: impl IntoIterator + 'static) {
     DEPTH.set(depth);
 }
 
-/// False if the slice ends first.
+/// Drops all the contents. Returns false if the slice of work ends first.
 fn drain(contents: &mut impl Iterator<Item = ()>) -> bool {
     while meter::steps() < STEPS_MAX.get() {
         meter::work(1);
@@ -83,7 +83,7 @@ fn drain(contents: &mut impl Iterator<Item = ()>) -> bool {
 
 /// An object that can close a cycle.
 pub(crate) trait Holder {
-    /// Drops all that it refers to.
+    /// Drops every value that the object refers to.
     fn empty(&self);
 }
 

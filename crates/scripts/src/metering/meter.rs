@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 
-/// Copying or comparing so many bytes is one step.
+/// Copying or comparing this many bytes counts as one step.
 const BYTES_PER_STEP: usize = 16;
 
 thread_local! {
@@ -21,7 +21,7 @@ pub(crate) fn work_on(bytes: usize) {
     work(1 + bytes / BYTES_PER_STEP);
 }
 
-/// Steps since the script went on.
+/// The steps that the script has taken in its current slice.
 pub(crate) fn steps() -> usize {
     STEPS.get()
 }
@@ -39,7 +39,7 @@ pub(crate) fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, us
     (result, STEPS.replace(outer.1))
 }
 
-/// Bytes that count until this is dropped.
+/// A guard that counts bytes against the script's memory budget until it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Held(usize);
 
@@ -50,7 +50,7 @@ impl Held {
         held
     }
 
-    /// For memory that is only allocated. Whoever fills it counts the work.
+    /// Counts memory without counting work, for an allocation that is not filled yet. Whoever fills it counts the work.
     pub(crate) fn untouched(bytes: usize) -> Held {
         ROOM.set(ROOM.get().wrapping_sub_unsigned(bytes));
         Held(bytes)

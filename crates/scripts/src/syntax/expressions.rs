@@ -10,7 +10,7 @@ const UNARY_PRIORITY: u8 = 7;
 
 type Join = fn(ExpressionId, ExpressionId) -> Expression;
 
-/// The priority of a binary operator, and its node.
+/// The priority of a binary operator, and the function that makes its node of the syntax tree.
 fn binary(symbol: &str) -> Option<(u8, Join)> {
     Some(match symbol {
         "or" => (1, Expression::Or),

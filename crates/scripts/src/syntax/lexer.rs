@@ -11,7 +11,7 @@ const KEYWORDS: &[&str] = &[
     "repeat", "return", "then", "true", "until", "while",
 ];
 
-/// Longer ones come first.
+/// The symbols, longer ones first, so that the first match is the longest.
 const SYMBOLS: &[&str] = &[
     "...", "..", "==", "~=", "<=", ">=", "(", ")", ",", "=", ".", "[", "]", "{", "}", "+", "-", "*", "/", "%", "^",
     "#", "<", ">", ";", ":",
@@ -44,7 +44,7 @@ pub(crate) struct Lexer<'a> {
 }
 
 impl<'a> Lexer<'a> {
-    /// It stands before the first token.
+    /// A lexer that has read no token yet. Call [`Lexer::advance`] for the first.
     pub(crate) fn new(vm: &'a Vm<'a>, source: &'a [u8], text: &'a [u8]) -> Lexer<'a> {
         Lexer {
             vm,
@@ -200,7 +200,7 @@ impl<'a> Lexer<'a> {
         Ok(self.take(|_| true)?.map(code))
     }
 
-    /// What stands between `[==[` and `]==]`, if such a bracket opens here.
+    /// Reads a long string or comment, such as `[==[…]==]`, if its bracket opens here.
     fn bracketed(&mut self, kind: &str) -> Result<Option<Text>> {
         if self.take(|byte| byte == b'[')?.is_none() {
             return Ok(None);

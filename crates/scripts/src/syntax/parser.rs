@@ -9,7 +9,7 @@ use crate::vm::syntax_tree::{Body, Chunk, Expression, ExpressionId, Variable};
 use crate::vm::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
-/// Reads a script. Errors call it `source`.
+/// Parses a script into a syntax tree. `source` is the name that error messages give it.
 pub(crate) fn compile(vm: &Vm, source: &Text, text: &[u8]) -> Result<Rc<Chunk>> {
     let chunk = Chunk {
         source: source.clone(),
@@ -47,10 +47,10 @@ pub(crate) struct Parser<'a> {
 #[derive(Default)]
 pub(crate) struct Scope {
     pub body: Body,
-    /// The index of a name is its slot.
+    /// The local variables that are in scope. The index of a name is its slot.
     pub locals: Vec<Text>,
     pub loops: usize,
-    /// 0 for the main function.
+    /// The line on which the function begins; 0 for the main function.
     line: u32,
 }
 
@@ -95,7 +95,7 @@ impl Parser<'_> {
         Ok(items.into())
     }
 
-    /// Every recursion of the parser goes through here.
+    /// Runs `parse` one level deeper. Every recursion of the parser goes through here, so its depth is bounded.
     pub(crate) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.vm.descend()?;
         if self.depth == SYNTAX_DEPTH_MAX {
@@ -164,7 +164,7 @@ impl Parser<'_> {
         Ok(self.add(Expression::Variable(variable, name)))
     }
 
-    /// A function from its parameters on. `names` is `self` or nothing.
+    /// Parses a function from its parameter list on. `names` holds `self` for a method, and is empty otherwise.
     pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<ExpressionId> {
         let mut body = Body::default();
         self.expect("(")?;

@@ -17,7 +17,7 @@ impl Parser<'_> {
         self.scoped(Self::statements)
     }
 
-    /// The variables that `parse` declares end with it.
+    /// Runs `parse` in a new block scope, so that the variables that it declares end with it.
     fn scoped<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let outer = self.scope().locals.len();
         let parsed = parse(self)?;
@@ -83,7 +83,7 @@ impl Parser<'_> {
         })
     }
 
-    /// The first slot of the loop's variables, and its block.
+    /// Parses `do` and the block of a loop, with these loop variables in scope.
     fn loop_block(&mut self, names: &[Text]) -> Result<LoopBlock> {
         self.expect("do")?;
         self.scoped(|parser| {

@@ -16,7 +16,7 @@ pub(crate) type Native = fn(&Call) -> Results;
 pub(crate) struct Call<'a> {
     pub vm: &'a Vm<'a>,
     pub arguments: &'a [Value],
-    /// The value that the function was made with.
+    /// The value that was bound to the function when it was made, such as an iterator's state.
     pub bound: &'a Value,
 }
 
@@ -25,7 +25,7 @@ impl Call<'_> {
         self.arguments.len()
     }
 
-    /// Nil if it is missing.
+    /// The argument with this index, or nil if it is missing.
     pub(crate) fn value(&self, index: usize) -> &Value {
         self.arguments.get(index - 1).unwrap_or(&Value::Nil)
     }
@@ -43,7 +43,7 @@ impl Call<'_> {
             .ok_or_else(|| self.expected(index, "number"))
     }
 
-    /// Within ±2⁵³, so that sums of a few can't overflow.
+    /// The argument as an integer, clamped to ±2⁵³ so that sums of a few can't overflow.
     pub(crate) fn integer(&self, index: usize) -> Result<i64> {
         Ok((self.number(index)? as i64).clamp(-1 << 53, 1 << 53))
     }
@@ -95,7 +95,7 @@ impl Call<'_> {
         self.vm.raise(format!("{}{what}", self.vm.position(1)))
     }
 
-    /// An error with a string of the script, which keeps all its bytes.
+    /// Like [`Call::error`], for a string of the script, whose bytes are kept even if they are not UTF-8.
     pub(crate) fn error_of(&self, text: &[u8]) -> Fault {
         self.vm.raise([self.vm.position(1).as_bytes(), text].concat())
     }

@@ -59,7 +59,7 @@ pub(crate) struct Libraries {
 /// The functions that a library has registered.
 pub(crate) struct Registry {
     pub functions: Vec<Function>,
-    /// By their names in lower case.
+    /// The Lua functions, by their names in lower case.
     pub callbacks: Rc<Table>,
     pub held: Held,
 }

@@ -57,19 +57,20 @@ impl Vm<'_> {
         self.raise(format!("{}{what}", self.position(0)))
     }
 
-    /// `user_script:1: ` for the function so many levels up, or nothing if it is not written in Lua.
+    /// The prefix such as `user_script:1: ` for the function `level` calls up the stack. It is empty for a Rust
+    /// function.
     pub(crate) fn position(&self, level: usize) -> String {
         self.location(level)
             .map(|Location { source, line }| position(&source, line))
             .unwrap_or_default()
     }
 
-    /// The kind and name of what the function so many levels up is calling.
+    /// Describes the function that is being called by the one `level` calls up the stack.
     pub(crate) fn callee(&self, level: usize) -> Option<Description> {
         self.site(level).and_then(|(chunk, at)| chunk.describe_callee(at))
     }
 
-    /// `origin` is the expression that gave the value.
+    /// The error for an operation on a value of the wrong type. `origin` is the expression that gave the value.
     #[cold]
     pub(super) fn wrong_type(&self, action: &str, value: &Value, origin: Option<ExpressionId>) -> Fault {
         self.attempt(

@@ -65,7 +65,8 @@ impl Frame<'_> {
     ) -> Result<Value> {
         let operand = self.value(operand)?;
         self.vm.at.set(id);
-        // A chain such as `a + b + c` does all its work on the way back up, behind the ticks of `descend`.
+        // A chain such as `a + b + c` does all its work on the way back up, after the ticks of `descend`. So it needs a
+        // tick here to be able to pause.
         self.vm.tick()?;
         operate(operand)
     }

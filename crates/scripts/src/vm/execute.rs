@@ -129,7 +129,7 @@ impl Frame<'_> {
         otherwise.map_or(Ok(Flow::Next), |block| self.block(block))
     }
 
-    /// Every kind of loop. `begin` prepares a round, or says that there is none.
+    /// Runs a loop of any kind. `begin` prepares the next round, or returns false if there is none.
     fn repeat(&mut self, block: BlockId, mut begin: impl FnMut(&mut Self) -> Result<bool>) -> Result<Flow> {
         while begin(self)? {
             match self.block(block)? {

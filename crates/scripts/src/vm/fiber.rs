@@ -21,12 +21,12 @@ pub(crate) enum Suspension {
     Yield(Vec<Value>),
 }
 
-/// What a fiber goes on with.
+/// What a suspended fiber is resumed with.
 pub(crate) enum Resume {
     Nothing,
     Reply(Reply),
     Values(Vec<Value>),
-    /// It returns from all its calls, and runs no more Lua.
+    /// The fiber must return from all its calls, and run no more Lua.
     Stop,
 }
 
@@ -44,7 +44,7 @@ impl Resume {
 pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Suspension, Result<T>>>);
 
 impl<T: 'static> Fiber<T> {
-    /// The stack has `stack_bytes`.
+    /// A fiber that runs `main` when it is first resumed. `stack_bytes` must be the size of `stack`.
     pub(crate) fn new(
         context: Rc<Context>,
         stack: DefaultStack,
@@ -82,7 +82,8 @@ impl<T> Fiber<T> {
         }
     }
 
-    /// Ends it, and gives its stack back. An error leaves a deep stack much sooner than unwinding would.
+    /// Ends the fiber, and returns its stack. It is ended by an error, which leaves a deep stack much sooner than
+    /// unwinding would.
     pub(crate) fn stop(&mut self) -> Option<DefaultStack> {
         while self.resume(Resume::Stop).is_continue() {}
         self.0.take().map(Coroutine::into_stack)
@@ -95,7 +96,7 @@ impl<T> Drop for Fiber<T> {
     }
 }
 
-/// Stacks grow downwards on every processor that `corosensei` supports.
+/// The approximate top of the current stack. Stacks grow downwards on every processor that `corosensei` supports.
 #[inline]
 pub(crate) fn stack_address() -> usize {
     let marker = 0u8;

@@ -32,7 +32,7 @@ use crate::vm::syntax_tree::ExpressionId;
 use crate::vm::value::{Code, Function, Value};
 use execute::{Flow, Frame};
 
-/// The main line of a script, or one of its coroutines.
+/// The state of one thread of execution: a script's main thread, or one of its coroutines.
 pub(crate) struct Vm<'a> {
     pub context: Rc<Context>,
     yielder: &'a Yielder<Resume, Suspension>,
@@ -46,7 +46,7 @@ pub(crate) struct Vm<'a> {
 /// A call that is under way.
 struct CallRecord {
     function: Rc<Function>,
-    /// Where its caller is.
+    /// The expression in the caller that made the call.
     from: ExpressionId,
 }
 
@@ -70,7 +70,7 @@ impl Vm<'_> {
         }
     }
 
-    /// A tick that also checks the stack.
+    /// Like [`Vm::tick`], and also fails if the stack is nearly full.
     #[inline]
     pub(crate) fn descend(&self) -> Result<()> {
         if fiber::stack_address() < self.stack_floor {
@@ -111,7 +111,7 @@ impl Vm<'_> {
             };
             self.call_stack.borrow_mut().pop();
             self.at.set(from);
-            // Functions such as `pcall` also work on the way back up.
+            // Functions such as `pcall` also do work after their callee returns, so returning needs a tick too.
             self.tick()?;
             match flow? {
                 Flow::Return(values) => return Ok(values),

@@ -196,7 +196,7 @@ impl Vm<'_> {
         Ok(a == b || (matches!(a, Value::Table(_)) && self.ask_both("__eq", a, b)? == Some(true)))
     }
 
-    /// The answer of the handler that both values have.
+    /// Calls the metamethod for a comparison; `None` unless both values have the same one.
     fn ask_both(&self, event: &str, a: &Value, b: &Value) -> Result<Option<bool>> {
         match (self.handler(a, event), self.handler(b, event)) {
             (Some(handler), Some(other)) if handler == other => Ok(Some(self.apply(&handler, &[a, b])?.is_true())),

@@ -11,12 +11,12 @@ pub(crate) type ExpressionId = usize;
 pub(crate) type BlockId = usize;
 
 pub(crate) struct Chunk {
-    /// Its name as Lua keeps it: `@user_script`.
+    /// The chunk's name as Lua keeps it, such as `@user_script`.
     pub source: Text,
-    /// Each with its line.
+    /// All expressions, each with its line.
     pub expressions: Vec<(Expression, u32)>,
     pub blocks: Vec<Box<[Statement]>>,
-    /// The last one is the main function.
+    /// The bodies of all functions. The last one is the main function.
     pub bodies: Vec<Body>,
     pub held: Held,
 }
@@ -26,7 +26,7 @@ pub(crate) struct Chunk {
 pub(crate) struct Body {
     pub parameters: usize,
     pub is_variadic: bool,
-    /// It is variadic but never says `...`, so it gets the table `arg` of Lua 5.0.
+    /// The function is variadic but never uses `...`, so it gets the table `arg` of Lua 5.0.
     pub needs_arg: bool,
     pub slots: usize,
     /// Where the enclosing function has each upvalue.
@@ -48,7 +48,7 @@ pub(crate) enum Expression {
     Index(ExpressionId, ExpressionId),
     Call(ExpressionId, Box<[ExpressionId]>),
     Method(ExpressionId, Text, Box<[ExpressionId]>),
-    /// The call that a `for … in` makes in each round.
+    /// The call of its iterator that a `for … in` makes in each round.
     IteratorCall,
     Function(usize),
     /// Values, with their keys if they have any.
@@ -146,7 +146,7 @@ impl Chunk {
         self.expressions[id].1
     }
 
-    /// What an error calls the expression: its kind and its name.
+    /// What an error message calls the value of this expression, if it has a name.
     pub(crate) fn describe(&self, id: ExpressionId) -> Option<Description> {
         match self.expression(id) {
             Expression::Variable(Variable::Local(_), name) => Some(Description::new("local", name.clone())),
@@ -160,7 +160,7 @@ impl Chunk {
         }
     }
 
-    /// The same for the function that the expression calls.
+    /// What an error message calls the function that this expression calls.
     pub(crate) fn describe_callee(&self, id: ExpressionId) -> Option<Description> {
         match self.expression(id) {
             Expression::Call(callee, _) => self.describe(*callee),
@@ -170,7 +170,7 @@ impl Chunk {
     }
 }
 
-/// How an error begins: `user_script:1: `.
+/// The prefix of an error message that names its line, such as `user_script:1: `.
 pub(crate) fn position(source: &[u8], line: u32) -> String {
     let start = String::from_utf8_lossy(&source[..source.len().min(43)]);
     if let Some(name) = start.strip_prefix(['@', '=']) {

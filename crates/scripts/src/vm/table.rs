@@ -11,13 +11,15 @@ use crate::metering::meter::{self, Held};
 use crate::vm::value::{Value, hash_of};
 use crate::vm::{Result, Vm};
 
-/// Ends a chain.
+/// The index that ends a chain of colliding entries.
 const NONE: u32 = u32::MAX;
 
-/// The methods here are raw. Scripts change a table only through `Vm::raw_set`, which minds the two flags.
+/// A table. Its methods ignore metamethods and the two flags. Scripts change a table only through `Vm::raw_set`, which
+/// respects the flags.
 pub(crate) struct Table {
     pub id: u64,
     pub is_frozen: Cell<bool>,
+    /// The table is already listed among the objects that are emptied when the script ends.
     pub is_cycle_candidate: Cell<bool>,
     parts: RefCell<Parts>,
 }
@@ -27,7 +29,7 @@ struct Parts {
     array: Vec<Value>,
     /// A removed key stays, with nil, until the next resize: `next` must still find it.
     entries: Vec<Entry>,
-    /// The first entry of each chain. There is room for as many entries.
+    /// The first entry of each hash chain. Its length is also the capacity of `entries`.
     chains: Box<[u32]>,
     meta: Option<Rc<Table>>,
     held: Held,
@@ -50,7 +52,7 @@ impl Table {
         Table::with_room(array, 0)
     }
 
-    /// A list with room for so many other keys.
+    /// A table with this array, and room for `keys` other keys.
     pub(crate) fn with_room(array: Vec<Value>, keys: usize) -> Rc<Table> {
         let mut parts = Parts {
             array,
@@ -119,13 +121,15 @@ impl Table {
         ))
     }
 
-    /// The key is neither nil nor NaN. This has no pause, so the table is small or has room.
+    /// Sets a key, which must be neither nil nor NaN. This can't pause, so the table must be small or have room for the
+    /// key.
     pub(crate) fn set(&self, key: impl Into<Value>, value: impl Into<Value>) {
         let set = self.parts.borrow_mut().set(None, key.into(), value.into());
         assert!(set.is_ok(), "only a script can be stopped");
     }
 
-    /// The same for a table of any size. After an error the script is over, and the table is only good to be dropped.
+    /// Like [`Table::set`], for a table of any size: a resize can pause. After an error the script is over, and the
+    /// table may only be dropped.
     pub(crate) fn set_in(&self, vm: &Vm, key: Value, value: Value) -> Result<()> {
         self.parts.borrow_mut().set(Some(vm), key, value)
     }
@@ -160,7 +164,7 @@ impl Table {
         }
     }
 
-    /// The pairs behind a key, unless the table does not know the key.
+    /// The pairs after a key, for `next`; `None` if the table does not have the key.
     pub(crate) fn pairs_after(&self, key: &Value) -> Option<Pairs<'_>> {
         let parts = self.parts.borrow();
         let position = match parts.in_array(key) {
@@ -253,7 +257,7 @@ impl Parts {
         Ok(())
     }
 
-    /// The key is new, and there is room for it.
+    /// Adds a key that the table lacks. There must be room for it.
     fn add(&mut self, key: Value, hash: u32, value: Value) {
         if let Some(index) = self.in_array(&key) {
             self.array[index] = value;
@@ -316,11 +320,11 @@ impl Parts {
         }
         let (size, inside) = array_size(by_power);
         let keys = count - inside;
-        // Where keys come and go, each new one would cost a resize without spare room.
+        // A table whose keys come and go gets spare room, or each new key would cost a resize.
         Ok((size, keys + if has_removed { keys / 4 + size / 32 } else { 0 }))
     }
 
-    /// Begins an empty hash table.
+    /// Replaces the hash part by an empty one with room for `keys` keys.
     fn make_room(&mut self, keys: usize) {
         self.array.shrink_to_fit();
         self.entries = Vec::with_capacity(room_for(keys));
@@ -340,8 +344,8 @@ fn bytes_of(size: usize, keys: usize) -> usize {
         + room_for(keys) * (size_of::<Entry>() + size_of::<u32>())
 }
 
-/// The largest power of two that positions fill more than half, and how many of them lie within it. They are counted by
-/// the next power of two.
+/// The size for the array: the largest power of two n for which more than half of the keys 1 to n are in use. Returns
+/// it with the number of those keys. `by_power[i]` counts the integer keys whose next power of two is 2^i.
 fn array_size(by_power: [usize; 27]) -> (usize, usize) {
     let (mut best, mut inside) = ((0, 0), 0);
     for (power, count) in by_power.into_iter().enumerate() {

@@ -15,7 +15,7 @@ use crate::vm::{Fault, Fiber, Result, Resume, Suspension, Vm};
 
 pub(crate) struct Thread {
     pub id: u64,
-    /// Present while it is suspended, with the memory of its stack.
+    /// The fiber while the coroutine is suspended, with the guard that counts its stack as memory.
     fiber: RefCell<Option<(Fiber<Vec<Value>>, Held)>>,
     is_dead: Cell<bool>,
     _held: Held,

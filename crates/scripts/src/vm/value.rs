@@ -79,7 +79,7 @@ impl Value {
         }
     }
 
-    /// A whole number from 1 on.
+    /// The value as a position in an array, if it is a whole number of at least 1.
     pub(crate) fn to_position(&self) -> Option<usize> {
         match *self {
             Value::Number(number) if number >= 1.0 && number as usize as f64 == number => Some(number as usize),
@@ -131,7 +131,7 @@ pub(crate) struct Text(Rc<TextData>);
 
 struct TextData {
     bytes: Box<[u8]>,
-    /// 0 until a table needs it.
+    /// The cached hash; 0 until a table first needs it.
     hash: Cell<u64>,
     _held: Held,
 }
@@ -194,9 +194,9 @@ pub(crate) struct Function {
 }
 
 pub(crate) enum Code {
-    /// The body with this index.
+    /// A Lua function: its chunk, and the index of its body there.
     Lua(Rc<Chunk>, usize),
-    /// Each call gets the value too.
+    /// A Rust function, and the value that each call of it gets as `Call::bound`.
     Native(Native, Value),
 }
 

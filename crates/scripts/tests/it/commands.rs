@@ -170,7 +170,7 @@ fn errors_keep_their_bytes() {
     }
 }
 
-/// Five libraries of 20,000 functions were loaded. Then they could not be listed, dumped or flushed.
+/// The total size of libraries is bounded, so that whatever was loaded can still be listed, dumped and flushed.
 #[test]
 fn a_bucket_takes_no_more_libraries_than_it_can_list_and_flush() {
     let mut bucket = bucket();
@@ -195,7 +195,7 @@ fn a_bucket_takes_no_more_libraries_than_it_can_list_and_flush() {
     assert_eq!(run(&mut bucket, &["FUNCTION", "FLUSH"]), "+OK");
 }
 
-/// Each key and each short page took a trip to the store, and 200,000 keys more time than a script has.
+/// A trip to the store for each key and each short page would take longer, with 200,000 keys, than a script may run.
 #[test]
 fn a_script_that_scans_and_deletes_reads_long_pages_and_no_key_twice() {
     let sweep = "local cursor, count = '0', 0

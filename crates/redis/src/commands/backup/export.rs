@@ -16,16 +16,16 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::reserved_keys::STAGING_PREFIX;
 
-/// Added to the kind in a cursor whose place is a row.
+/// Added to the kind in a cursor whose position is a row of a stream's consumer groups.
 const AT_ROW: u64 = 0x100;
-/// The kind of a cursor whose stamp is a slot of a split bucket.
+/// The kind of a cursor that points to the start of a slot of a split bucket. Its `stamp` holds the slot.
 const AT_SLOT: u64 = 0x200;
 
 /// Where the next page begins: at a key, at a slot, or after a library.
 #[derive(Default)]
 struct Cursor {
     key: Bytes,
-    /// Of the key's next piece. At 0 the key is read from its start.
+    /// The number of the key's next piece. At 0 the key is read from its start.
     number: u64,
     kind: u64,
     stamp: u64,
@@ -75,7 +75,7 @@ impl Cursor {
     }
 }
 
-/// `count [cursor]`: answers the next cursor, and pairs of a key and a piece.
+/// `TORC.EXPORT count [cursor]`: answers the next cursor, and pairs of a key and a piece.
 pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut from = words
         .get(2)
@@ -132,7 +132,7 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-/// Libraries follow the keys, one on each page.
+/// Ends a page with the first library whose name is above `after`. Libraries follow the keys, one on each page.
 async fn with_library(tx: &Tx, after: &[u8], mut found: Vec<(Bytes, Piece)>) -> Result<Reply> {
     let Some(Library { name, text, .. }) = Library::after(tx, after).await? else {
         return Ok(page(None, found));
@@ -156,7 +156,7 @@ fn page(next: Option<Cursor>, found: Vec<(Bytes, Piece)>) -> Reply {
     ])
 }
 
-/// The piece at a cursor, and the place of the next one.
+/// The piece at a cursor, and the position of the next one.
 async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<PiecePosition>)> {
     let Batch { elements, next: rest } = read_batch(tx, &at.key, &head, at.position.clone()).await?;
     let expires_ms = head.expiry.map(|expiry| date_of(tx, expiry));

@@ -1,7 +1,7 @@
 //! Imports one piece. A key that exists stays as it is, so an import can be run again.
 //!
-//! A key of several pieces grows under another name, and appears with its last piece. That name says which piece comes
-//! next, so a piece that is repeated or out of order adds nothing.
+//! A key of several pieces is built under a staging name, and appears under its own with its last piece. The staging
+//! name says which piece comes next, so a piece that is repeated or out of order adds nothing.
 
 use bytes::Bytes;
 use torc_txn::slots::{slot_of, tag_of};
@@ -16,20 +16,20 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::reserved_keys::STAGING_PREFIX;
 
-/// What a broken import leaves behind expires after an hour.
+/// The staging key of an import that was broken off expires after an hour.
 const STAGING_TTL_MS: u64 = 3_600_000;
 
 const OUT_OF_ORDER: Error =
     Error::fixed("ERR the piece before this one was not imported; send the pieces of a key in their order");
 
-/// `key piece`: answers whether the piece was used.
+/// `TORC.IMPORT key piece`: answers whether the piece was used.
 pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(INVALID_PIECE)?);
     let Some(kind) = piece.kind else {
         return add_library(tx, &piece).await;
     };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
-    // The key takes over the records of the one that awaits its next piece.
+    // In a split bucket the staging key must lie in the key's slot, since the key takes over its records.
     let tag = || {
         if tx.is_split() {
             tag_of(slot_of(key)).to_vec()

@@ -1,5 +1,5 @@
-//! Additions to one collection that follow one another in a pipeline. They run as one operation, which reads and
-//! writes the head and each node once. If one of them fails, all are taken back and run one by one.
+//! Batches consecutive LPUSH, RPUSH, SADD, HSET or ZADD commands on one key in a pipeline. They run as one operation,
+//! which reads and writes the head and each node once. If one of them fails, all are taken back and run one by one.
 
 use std::iter::Peekable;
 
@@ -14,7 +14,7 @@ use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 
-/// Together they stay far below a job's limits, so they fail only where one alone would.
+/// The limits of one batch. They are far below a job's limits, so a batch fails only where one of its commands would.
 const WORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 64 << 10;
 
@@ -34,7 +34,7 @@ pub(crate) struct Additions {
 }
 
 impl Additions {
-    /// Takes `first` and the commands that go with it, if any do.
+    /// Takes `first` and the commands after it that can join its batch. If none can, takes nothing.
     pub(crate) fn gather(
         tx: &Tx,
         first: &mut Vec<Bytes>,
@@ -63,7 +63,7 @@ impl Additions {
         Some(Self { verb, kind, commands })
     }
 
-    /// The replies; `None` if one would be an error, and nothing was done.
+    /// Runs the batch, and returns its replies. `None` if a command has failed; then nothing was written.
     pub(crate) async fn run(&self, tx: &Tx) -> Option<Vec<Reply>> {
         tx.operation(Box::pin(self.add_all(tx))).await.ok()
     }

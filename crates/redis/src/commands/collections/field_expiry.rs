@@ -49,7 +49,7 @@ struct GivenTime {
     deadline: Deadline,
 }
 
-/// The options before `FIELDS`, and the words after its count: so many for each field.
+/// Splits the arguments into the options before `FIELDS` and the words after its count. Each field has `width` words.
 fn split(words: &[Bytes], width: usize) -> Result<(&[Bytes], &[Bytes])> {
     let missing = Error::fixed("ERR Mandatory argument FIELDS is missing or not at the right position");
     let at = words.iter().position(|word| word.is("fields")).ok_or(missing)?;
@@ -71,7 +71,7 @@ fn only_fields(words: &[Bytes]) -> Result<&[Bytes]> {
     Ok(fields)
 }
 
-/// The time at `words[at]`, in milliseconds and as a deadline.
+/// Parses the time at `words[at]`.
 fn time_at(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<GivenTime> {
     if words[at].integer()? < 0 {
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));

@@ -129,7 +129,7 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
 }
 
 /// The entries of a page, and the next cursor. A cursor is a hash, so a page never ends between equal hashes. Trimmed
-/// members count towards the page's size, so it may be empty.
+/// members count towards the page's size but are left out, so a page may be empty.
 async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Result<(Vec<Entry>, u64)> {
     if let Some(entries) = collection
         .last_page(cursor, ONE_PAGE_MEMBERS_MAX, MEMBERS_PAGE_BYTES)

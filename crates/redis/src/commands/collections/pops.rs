@@ -1,7 +1,7 @@
 //! The commands that pop elements from a list or sorted set, and their blocking forms.
 //!
-//! A command that finds nothing names the keys that it waits for and gives its reply for a timeout. It is run again
-//! when one of the keys gets elements.
+//! A blocking form that finds nothing waits for its keys, and is run again when one of them gets elements.
+//! [`crate::blocking`] says what wakes it.
 
 use bytes::Bytes;
 use torc_txn::Kind::{self, List, SortedSet};

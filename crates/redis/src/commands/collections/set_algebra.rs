@@ -44,7 +44,7 @@ pub(crate) const SPECS: &[Spec] = &[
 
 const NEGATIVE_LIMIT: Error = Error::fixed("ERR LIMIT can't be negative");
 const BAD_WEIGHT: Error = Error::fixed("ERR weight value is not a float");
-/// So many members of the first input are looked up in the others at a time.
+/// This many members of the first input are looked up in the other inputs at a time.
 const BATCH_MEMBERS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -202,7 +202,7 @@ impl<'a> Combination<'a> {
         Ok(scores)
     }
 
-    /// Counts the members of the first input that pass all others, and adds them to `scores`.
+    /// Counts the members of the first input that belong to the intersection or difference, and adds them to `scores`.
     async fn sift(&self, mut scores: Option<&mut Scores>) -> Result<u64> {
         let &(_, index) = self.inputs.first().expect("a command names a key");
         let mut first = self.open(index).await?;

@@ -1,4 +1,4 @@
-//! The commands that add, find and remove members of a set. Some serve other types too.
+//! The commands that add, find and remove members of a set.
 
 use bytes::Bytes;
 use torc_txn::Kind::Set;

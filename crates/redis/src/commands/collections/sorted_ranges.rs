@@ -91,7 +91,7 @@ async fn remove(tx: &Tx, words: &[Bytes], by: By) -> Result<Reply> {
 }
 
 impl Query {
-    /// `form` is what the name of the command says.
+    /// `form` holds the kind of range and the direction, if the command's name fixes them, as ZREVRANGEBYSCORE does.
     fn parse(mut words: &[Bytes], form: Option<(By, End)>, takes_scores: bool) -> Result<Query> {
         let (mut by, mut end) = form.unzip();
         let (mut offset, mut count, mut has_scores) = (0, -1, false);

@@ -1,4 +1,4 @@
-//! Places on a sphere. The score of a place interleaves 26 bits of its latitude with 26 of its longitude, as in Redis,
+//! Points on a sphere. The score of a point interleaves 26 bits of its latitude with 26 of its longitude, as in Redis,
 //! so each cell of a grid is one range of scores.
 
 use std::collections::BTreeSet;
@@ -14,17 +14,17 @@ const LONGITUDE_MAX: f64 = 180.0;
 const LATITUDE_MAX: f64 = 85.051_128_78;
 /// Redis's radius of the earth, in metres.
 const RADIUS: f64 = 6_372_797.560_856;
-/// A search reads at most so many cells in each direction.
+/// A search reads at most this many cells in each direction.
 const CELLS_ACROSS: i64 = 4;
 
-/// In degrees.
+/// A point on the earth, in degrees.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Coordinates {
     pub longitude: f64,
     pub latitude: f64,
 }
 
-/// Around a place, in metres.
+/// The shape of a search around its centre, in metres.
 #[derive(Clone, Copy)]
 pub(super) enum Area {
     Circle { radius: f64 },
@@ -62,7 +62,8 @@ impl Coordinates {
         )
     }
 
-    /// The usual geohash, whose latitudes reach the poles. There are no bits for its last letter.
+    /// The standard geohash, whose latitudes reach the poles. Its eleventh letter is always `0`, since 52 bits fill
+    /// only ten.
     pub(super) fn geohash(self) -> Vec<u8> {
         const LETTERS: &[u8] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = interleaved(step_of(self.longitude, LONGITUDE_MAX), step_of(self.latitude, 90.0));
@@ -70,7 +71,7 @@ impl Coordinates {
         letters.chain([b'0']).collect()
     }
 
-    /// By the haversine formula.
+    /// The distance to another point, by the haversine formula.
     pub(super) fn metres_to(self, other: Self) -> f64 {
         let (from, to) = (self.latitude.to_radians(), other.latitude.to_radians());
         let east = ((other.longitude.to_radians() - self.longitude.to_radians()) / 2.0).sin();
@@ -87,7 +88,7 @@ impl Coordinates {
 }
 
 impl Area {
-    /// How far a place is from the centre, if it lies inside.
+    /// The distance of a point from the centre in metres, if it lies inside the area.
     pub(super) fn distance(self, centre: Coordinates, point: Coordinates) -> Option<f64> {
         let metres = centre.metres_to(point);
         let corner = Coordinates {
@@ -103,7 +104,7 @@ impl Area {
         is_inside.then_some(metres)
     }
 
-    /// The scores of a few cells that cover it.
+    /// The ranges of scores of a few grid cells that together cover the area.
     pub(super) fn scores(self, centre: Coordinates) -> Vec<Range<u64>> {
         let (east, north) = match self {
             Self::Circle { radius } => (radius / RADIUS, radius / RADIUS),
@@ -132,7 +133,7 @@ impl Area {
         let cells = cells
             .into_iter()
             .map(|cell| cell << (2 * shift)..(cell + 1) << (2 * shift));
-        // A place at the very edge of the map has a bit too many.
+        // A point at the very edge of the map has a score above all cells, so that range is always searched too.
         cells
             .chain(std::iter::once(1 << (2 * BITS)..1 << (2 * BITS + 2)))
             .collect()

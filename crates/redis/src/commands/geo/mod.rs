@@ -1,4 +1,4 @@
-//! The geo commands. Places are the members of a sorted set.
+//! The geo commands. A place is a member of a sorted set, whose score encodes its coordinates.
 
 mod coordinates;
 mod search;

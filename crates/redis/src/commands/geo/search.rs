@@ -33,7 +33,7 @@ struct Query<'a> {
     area: Option<SearchArea>,
     first: Option<End>,
     count: Option<usize>,
-    /// The first that are found will do.
+    /// ANY: the search stops at the first `count` matches, and does not look for the nearest.
     is_any: bool,
     shows: Details,
     target: Option<&'a Bytes>,
@@ -58,7 +58,7 @@ struct Details {
 struct Match {
     member: Bytes,
     score: f64,
-    /// In the unit of the query.
+    /// The distance from the centre, in the unit of the query.
     distance: f64,
 }
 
@@ -202,7 +202,7 @@ impl<'a> Query<'a> {
         Ok(query)
     }
 
-    /// Returns how many of the words after its name it has used.
+    /// Reads one option, and returns how many of the words after its name belong to it.
     fn read_option(&mut self, name: &str, words: &'a [Bytes], form: Form, may_name_target: bool) -> Result<usize> {
         let (needs_centre, needs_area) = (self.centre.is_none(), self.area.is_none());
         match (name, words) {

@@ -27,7 +27,7 @@ pub(crate) const SPECS: &[Spec] = &[
 async fn dump(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let key = &words[1];
     if tx.head(key).await?.is_some_and(|head| head.kind == Kind::Hash) {
-        // This removes the fields that have expired.
+        // Opening a hash removes the fields that have expired.
         Collection::open(tx, key, Kind::Hash).await?;
     }
     match tx.head(key).await? {

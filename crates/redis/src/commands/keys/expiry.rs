@@ -31,12 +31,12 @@ pub(crate) const SPECS: &[Spec] = &[
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Unit {
     ms: i64,
-    /// It counts from 1970, not from now.
+    /// True if the time counts from 1970, not from now.
     is_date: bool,
 }
 
 impl Unit {
-    /// The name says it: `P...` counts milliseconds, `...AT` and `...TIME` count from 1970.
+    /// The unit that a command's name implies: `P...` counts milliseconds, `...AT` and `...TIME` count from 1970.
     pub(crate) fn of_command(name: &[u8]) -> Self {
         let ends_with = |end: &str| name[name.len().saturating_sub(end.len())..].is(end);
         Self {
@@ -62,12 +62,12 @@ impl Unit {
             .ok_or_else(|| invalid_time(words))
     }
 
-    /// Milliseconds in this unit, rounded up.
+    /// Converts milliseconds to this unit, rounding up.
     pub(crate) fn count(self, ms: u64) -> u64 {
         ms.div_ceil(self.ms as u64)
     }
 
-    /// The milliseconds of an expiry, counted from where this unit counts.
+    /// An expiry in milliseconds, counted from 1970 or from now as this unit does.
     pub(crate) fn measure(self, tx: &Tx, expiry: Expiry) -> u64 {
         if self.is_date {
             expiry.wall_ms
@@ -159,7 +159,7 @@ impl Conditions {
     }
 }
 
-/// `milliseconds`
+/// `TORC.HOLDEXPIRY milliseconds`: keeps everything in the bucket from expiring for that long.
 async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let too_long = || {
         Error::new(format!(

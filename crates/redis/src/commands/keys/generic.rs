@@ -118,7 +118,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::flag(true))
 }
 
-/// A head for another key, with copies of the further records.
+/// Copies the records of a key's value, and returns the head that the key `key` needs for the copy.
 async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Result<Head> {
     if let Some(expiry) = &mut head.expiry {
         expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
@@ -136,7 +136,7 @@ async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Resu
     Ok(head)
 }
 
-/// [`put_whole_value`] for the copy of a key that may lie in another group.
+/// Like [`put_whole_value`], for the copy of a key that may lie in another group, whose fields expire by another clock.
 async fn put_copy(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
     put_whole_value(tx, key, head).await?;
     if head.kind == Kind::Hash {
@@ -183,7 +183,7 @@ async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-/// `listpack` says that a collection lies in its head.
+/// The answer of OBJECT ENCODING. `listpack` means that the whole collection lies in its head.
 fn encoding(head: &Head) -> &'static str {
     match (head.kind, head.id) {
         (Kind::String, _) if head.body.integer().is_ok() => "int",

@@ -30,8 +30,8 @@ async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     ))
 }
 
-/// `list number`: answers the next cursor, and the keys that have changed after this one, or nil for any key.
-/// Asks the group whose first slot is that of the key.
+/// `TORC.CHANGED key list number`: answers the next cursor, the keys that have changed after the cursor `list number`
+/// (nil if any key may have), and the end of the group's slots. The key only chooses the group, by its first slot.
 async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if tx.is_coordinated() || (tx.is_split() && tx.slots().first != slot_of(&words[1])) {
         return Err(crate::protocol::error::Error::fixed(

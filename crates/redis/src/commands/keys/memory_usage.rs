@@ -20,7 +20,7 @@ pub(crate) const SPECS: &[Spec] = &[
 
 /// What the store adds to a head: the rest of its name, its revision, and a checksum.
 const HEAD_BYTES: u64 = 40;
-/// What an entry has beside its key and value.
+/// The bytes that an entry takes beside its key and value.
 const ENTRY_BYTES: u64 = 12;
 const SAMPLES: u64 = 5;
 
@@ -47,7 +47,8 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Ok(Reply::unsigned(bytes + head.body.len() as u64));
     }
     let mut collection = Collection::open(tx, key, head.kind).await?;
-    // Trimmed members are left out, as trimmed elements are.
+    // A sorted set's tree of members may still have trimmed members. They are not counted, just as trimmed elements are
+    // not.
     let length_max = if head.kind == Kind::SortedSet {
         collection.len()
     } else {

@@ -1,5 +1,5 @@
-//! Listing keys. Heads lie in the order of a hash of their keys, and a cursor is such a hash. So a cursor works at
-//! every leader, and a scan names each key that exists all along exactly once.
+//! SCAN, KEYS and RANDOMKEY. Heads lie in the order of a hash of their keys, called the key's *place*, and a cursor is
+//! such a hash. So a cursor works at every leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;
@@ -18,10 +18,10 @@ use crate::protocol::word::Word;
 
 /// In a split bucket a key's place begins with its slot.
 const PLACES_OF_SLOT: u64 = PLACES / SLOTS as u64;
-/// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
+/// RANDOMKEY chooses among this many keys after a random place. Taking the first would favour keys after wide gaps.
 const RANDOM_AMONG: u32 = 16;
-/// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket
-/// waits.
+/// After this many pages RANDOMKEY chooses among the keys that it has found, if any. More would lie behind tombstones
+/// or expired keys, and the bucket's other jobs wait meanwhile.
 const RANDOM_PAGES: usize = 4;
 
 #[rustfmt::skip]
@@ -36,9 +36,11 @@ struct Listing<'a> {
     pattern: Option<&'a [u8]>,
     kind: Option<&'a [u8]>,
     found: Vec<Reply>,
-    /// The cursor of a SCAN that can't delete expired keys. It ends before the first, whose group runs the next call.
+    /// The starting cursor, if this SCAN can't delete expired keys. It then ends before the first expired key after
+    /// that cursor, so that the key's own group runs the next call and deletes it.
     ends_at_expired_after: Option<u64>,
-    /// It takes in no further slots: a group that gave the job up would not delete the key either.
+    /// After an expired key the listing does not continue into further slots. That could make the group give up the
+    /// job, and then the key would not be deleted.
     has_met_expired: bool,
 }
 
@@ -50,7 +52,7 @@ struct PageEnd {
 }
 
 impl Listing<'_> {
-    /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
+    /// Examines about `count` keys from the cursor on. Returns the next cursor, which is 0 at the end.
     async fn advance(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
         if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
             return Ok(0);
@@ -71,7 +73,7 @@ impl Listing<'_> {
         }
     }
 
-    /// Answers the place at which the page ends, and how many of `count` keys have been seen by then.
+    /// Reads one page from the cursor on. `seen` of the `count` keys to examine were on earlier pages.
     async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<PageEnd> {
         let (mut start, end) = tx.heads_from(cursor);
         let records_max = count - seen + 1;

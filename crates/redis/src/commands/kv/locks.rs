@@ -32,7 +32,7 @@ async fn unlock(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::flag(kv::unlock(tx, &words[1], token(words)?).await?))
 }
 
-/// A negative number becomes 0, which holds no lock either.
+/// Parses a lock's token. A negative number becomes 0, which is no lock's token either.
 fn token(words: &[Bytes]) -> Result<u64> {
     Ok(words[2].integer()?.try_into().unwrap_or(0))
 }

@@ -22,7 +22,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.kvput", 8, WRITE | GROWS | NO_SCRIPT, ONE, "torc", write, "Serves PUT /v1/kv"),
 ];
 
-/// Answers revision, expiry by the calendar (0: none), content type and value.
+/// `TORC.KVGET key`: answers the revision, the date of the expiry (0 for none), the content type and the value.
 async fn read(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(kv::get(tx, &words[1]).await?.map_or(Reply::Nil, |found| {
         Reply::Array(vec![
@@ -34,7 +34,7 @@ async fn read(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }))
 }
 
-/// A put goes on with `content_type ttl_ms value`.
+/// `TORC.KVPUT` and `TORC.KVDEL`. After the words of every write, a put has `content_type ttl_ms value`.
 async fn write(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let write = Write {
         key: &words[1],
@@ -63,7 +63,7 @@ async fn write(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     ]))
 }
 
-/// `count [from]`: answers the key where the next page begins, and at most `count` keys.
+/// `TORC.KVKEYS count [from]`: answers the key where the next page begins, and at most `count` keys.
 async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let listing = kv::list(tx, page_size(&words[1])?, words.get(2).map(|from| &from[..])).await?;
     let keys = listing.items.into_iter().map(Reply::Bulk).collect();

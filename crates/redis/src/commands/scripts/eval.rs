@@ -79,7 +79,7 @@ async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
     Ok(Reply::Bulk(sha))
 }
 
-/// The flags of a script, if it has a shebang, and its Lua.
+/// Splits a script into the flags of its shebang, if it has one, and its Lua source.
 fn split(text: &Bytes) -> Result<(Option<Flags>, Bytes)> {
     let (shebang, lua) = split_shebang(text)?;
     let Some(shebang) = shebang else { return Ok((None, lua)) };

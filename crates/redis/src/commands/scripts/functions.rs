@@ -29,7 +29,7 @@ const HELP: &[&str] = &[
     "FUNCTION RESTORE dump [APPEND|REPLACE|FLUSH]: loads the libraries of such a string",
 ];
 
-/// A dump of release 0.2 is this, each text after its length, and the SHA-1 of all that.
+/// A FUNCTION DUMP of release 0.2 consists of these bytes, each text after its length, and the SHA-1 of all that.
 const OLD_DUMP_START: &[u8] = b"torc functions 1";
 
 pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -81,7 +81,8 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
             library.name.shown()
         )));
     }
-    // Clients load their libraries at each start, and in a split bucket a write of one locks all slots.
+    // An unchanged library is not written again. Clients load theirs at each start, and in a split bucket writing one
+    // locks all slots.
     if old_text.as_ref() != Some(text) {
         Library::delete(tx, &library.name).await?;
         library.store(tx).await?;
@@ -151,7 +152,7 @@ async fn dump(tx: &Tx) -> Result<Reply> {
     )))
 }
 
-/// The texts of a dump.
+/// The source texts of the libraries in a payload of FUNCTION DUMP.
 async fn texts_in(tx: &Tx, dump: &Bytes) -> Result<Vec<Bytes>> {
     const NO_DUMP: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
     let mut texts = Vec::new();

@@ -1,4 +1,4 @@
-//! The libraries of functions.
+//! How libraries of functions are stored: one record for each library, and one for each function.
 //!
 //! ```text
 //! l library    text, and for each function: name, flags, 0 or (1, description)
@@ -20,7 +20,7 @@ use crate::protocol::word::Word;
 
 const LIBRARIES: u8 = b'l';
 const FUNCTIONS: u8 = b'f';
-/// What FUNCTION LIST makes of a function, beside its name and description.
+/// The bytes that a function counts for in FUNCTION LIST, beside its name and description.
 const LISTED_BYTES: usize = 512;
 
 pub(crate) struct Library {
@@ -30,7 +30,7 @@ pub(crate) struct Library {
 }
 
 impl Library {
-    /// Runs a text to learn its functions.
+    /// Runs a library's source text to learn its functions.
     pub(crate) async fn of(tx: &Tx, text: &Bytes) -> Result<Self> {
         let (Some(shebang), lua) = split_shebang(text)? else {
             return Err(Error::fixed("ERR Missing library metadata"));
@@ -112,7 +112,7 @@ impl Library {
         Reader::new(&Self::record(tx, name).await?).bytes()
     }
 
-    /// No library has its name.
+    /// Writes the library. The caller has checked that none of this name exists.
     pub(crate) async fn store(&self, tx: &Tx) -> Result<()> {
         let mut record = Vec::new();
         put_bytes(&mut record, &self.text);
@@ -136,7 +136,7 @@ impl Library {
         Ok(())
     }
 
-    /// False if there was none.
+    /// Deletes a library with its functions. Returns false if there was none of this name.
     pub(crate) async fn delete(tx: &Tx, name: &Bytes) -> Result<bool> {
         let Some(record) = Self::record(tx, name).await else {
             return Ok(false);
@@ -163,7 +163,7 @@ impl Library {
         tx.get(&lasting(LIBRARIES, name)).await
     }
 
-    /// Counts it as memory of the command.
+    /// Counts the library against the command's memory.
     async fn held(self, tx: &Tx) -> Result<Self> {
         tx.hold(self.weight())?;
         tx.work(self.functions.len()).await;

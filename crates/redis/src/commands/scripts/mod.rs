@@ -21,7 +21,7 @@ const READS: u8 = READ | NO_SCRIPT;
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
     spec!("eval", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval, "Runs a Lua script as one step"),
-    // It stores its text for EVALSHA_RO, if its caller may write.
+    // EVAL_RO counts as a writer because it stores its text for EVALSHA_RO, if its caller may write.
     spec!("eval_ro", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval, "Runs a Lua script that only reads")
         .needing(Need::Read),
     spec!("evalsha", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval_sha, "Runs the script with this SHA-1"),

@@ -11,7 +11,7 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// Commands about a connection or a node. A script runs on the leader, far from both.
+/// Commands about a connection or a node. Scripts may not call them, since a script runs at the leader, far from both.
 const NOT_OF_BUCKETS: &[&str] = &[
     "auth",
     "client",
@@ -39,7 +39,7 @@ const NOT_OF_BUCKETS: &[&str] = &[
     "watch",
 ];
 
-/// `COMMAND what numkeys key… argument…`
+/// The words of an EVAL, EVALSHA or FCALL: `COMMAND script numkeys key… argument…`.
 pub(crate) struct Invocation<'a> {
     keys: &'a [Bytes],
     arguments: &'a [Bytes],
@@ -63,7 +63,7 @@ impl<'a> Invocation<'a> {
         self.keys.first().map(|key| &key[..])
     }
 
-    /// A script without a shebang has no flags.
+    /// Runs the script or function. `flags` is `None` for a script without a shebang.
     pub(crate) async fn run(
         &self,
         tx: &Tx,

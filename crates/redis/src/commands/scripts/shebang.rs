@@ -12,7 +12,7 @@ pub(super) struct Shebang<'a> {
     pub options: Vec<&'a [u8]>,
 }
 
-/// The shebang of a text, and the Lua behind it.
+/// Splits a text into its shebang, if it has one, and its Lua source. Refuses a text that is too long.
 pub(super) fn split_shebang(text: &Bytes) -> Result<(Option<Shebang<'_>>, Bytes)> {
     if text.len() > SCRIPT_BYTES_MAX {
         return Err(Error::new(format!(

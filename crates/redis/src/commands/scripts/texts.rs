@@ -1,4 +1,4 @@
-//! Names the texts of scripts. [`torc_txn::scripts`] keeps them.
+//! The SHA-1 by which a script is named. [`torc_txn::scripts`] stores the scripts.
 
 use bytes::Bytes;
 

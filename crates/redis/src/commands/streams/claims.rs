@@ -14,7 +14,7 @@ use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// XAUTOCLAIM looks at so many pending entries for each one that it may take, as in Redis.
+/// XAUTOCLAIM examines this many pending entries for each one that it may take, as in Redis.
 const ATTEMPTS_PER_CLAIM: i64 = 10;
 
 /// A consumer that takes entries over.
@@ -24,7 +24,7 @@ struct Claim<'a> {
     consumer: Consumer,
     idle_ms_min: u64,
     delivered_ms: u64,
-    /// RETRYCOUNT.
+    /// The delivery count that RETRYCOUNT sets.
     deliveries: Option<u64>,
     is_ids_only: bool,
     taken: Vec<Reply>,
@@ -203,7 +203,7 @@ pub(crate) async fn xautoclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 impl<'a> Claim<'a> {
-    /// `COMMAND key group consumer idle-time`
+    /// Reads `COMMAND key group consumer min-idle-time`, and opens the stream, the group and the consumer.
     async fn begin(tx: &'a Tx, words: &'a [Bytes]) -> Result<Self> {
         let (mut stream, group) = open(tx, &words[1], &words[2], "").await?;
         let invalid = || {
@@ -229,7 +229,7 @@ impl<'a> Claim<'a> {
         self.stream.tx.moment().wall_ms.saturating_sub(pending.delivered_ms) >= self.idle_ms_min
     }
 
-    /// Takes the entry at a rank of the stream, which was delivered so often before.
+    /// Gives the entry at a rank of the stream to the consumer. `before` is its delivery count so far.
     async fn take(&mut self, rank: u64, id: StreamId, before: u64) -> Result<()> {
         let deliveries = self
             .deliveries

@@ -15,7 +15,8 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// Every new entry wakes all consumers that wait. One that gets nothing notes no more often that it was seen.
+/// A waiting consumer that gets nothing updates its seen time at most this often. Every new entry wakes all consumers
+/// that wait, and each would otherwise write.
 const SEEN_MS: u64 = 1_000;
 const SUBCOMMANDS: &[(&str, i8)] = &[
     ("create", -5),
@@ -86,7 +87,7 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     };
     stream.save().await?;
     if matches!(name, "destroy" | "setid") {
-        // Those who wait get an error, or older entries.
+        // Consumers that wait in XREADGROUP must run again: they now get an error, or older entries.
         blocking::wake(tx, Stream, key);
     }
     Ok(reply)
@@ -127,7 +128,7 @@ pub(super) fn no_group(key: &[u8], group: &[u8]) -> Error {
     ))
 }
 
-/// A stream and one of its groups. `context` ends the error for either that is missing.
+/// Opens a stream and one of its groups. If either is missing, `context` is appended to the error.
 pub(super) async fn open<'a>(
     tx: &'a Tx,
     key: &'a Bytes,
@@ -172,7 +173,7 @@ pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     request.answer(tx, found).await
 }
 
-/// The entries that the group has not delivered yet, if there are any.
+/// Delivers the entries that are new to the group; `None` if there are none.
 async fn deliver(
     stream: &mut Collection<'_>,
     group: &mut Group,
@@ -197,7 +198,7 @@ async fn deliver(
     Ok(Some(entries))
 }
 
-/// The consumer's pending entries after an id. Of one that was deleted only the id is left.
+/// Delivers the consumer's pending entries after an id again. For an entry that was deleted, only the id is listed.
 async fn deliver_again(
     stream: &mut Collection<'_>,
     group: &Group,

@@ -22,10 +22,10 @@ const HELP: &[&str] = &[
     "XINFO GROUPS key: describes its groups",
     "XINFO CONSUMERS key group: describes the consumers of a group",
 ];
-/// How many entries and pending entries FULL lists.
+/// How many entries and pending entries FULL lists by default.
 const FULL_COUNT: u64 = 10;
 
-/// What tells how many entries a stream had got up to an id. After XDEL that can't always be known.
+/// The figures from which to derive how many entries were added up to an id. After XDEL that can't always be known.
 pub(super) struct Counts {
     length: u64,
     added: u64,
@@ -104,7 +104,7 @@ pub(crate) async fn xinfo(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-/// Here and below, `full` is the count of FULL.
+/// Answers XINFO STREAM. Here and below, `full` is present with the option FULL, and holds its count.
 async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply> {
     let Counts {
         length,
@@ -115,7 +115,7 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
     } = Counts::of(stream).await?;
     let mut fields = vec![
         ("length", Reply::unsigned(length)),
-        // Clients demand these two. They count the blocks in which `~` trims.
+        // Clients demand these two fields, though Torc has no radix tree. They count the blocks in which `~` trims.
         ("radix-tree-keys", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES))),
         ("radix-tree-nodes", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES) + 1)),
         ("last-generated-id", last.reply()),
@@ -192,7 +192,7 @@ async fn consumers(stream: &mut Collection<'_>, group: &Group, full: Option<u64>
     Ok(Reply::Array(described))
 }
 
-/// The rows of a consumer's own list don't name it.
+/// Lists pending entries for FULL. The rows in a consumer's own list leave out its name.
 async fn pending(stream: &mut Collection<'_>, group: &Group, list: RowList, count: u64) -> Result<Reply> {
     let mut rows = Vec::new();
     for rank in stream.listed(list, &Bytes::new()).await?.take(count as usize) {

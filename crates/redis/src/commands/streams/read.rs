@@ -143,7 +143,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The id at one end of a range.
+/// Parses the id at one end of a range: `-`, `+`, an id, or `(` and an id to exclude.
 pub(super) fn bound(word: &[u8], end: End) -> Result<StreamId> {
     let (sequence, inward, error) = match end {
         End::Low => (0, 1, "ERR invalid start ID for the interval"),

@@ -16,7 +16,8 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// With `~`, entries go in blocks of this many, and at most 100 blocks at a time. These are Redis's defaults.
+/// A trim with `~` removes whole blocks of this many entries, and at most 100 blocks at a time. These are Redis's
+/// defaults.
 pub(super) const BLOCK_ENTRIES: u64 = 100;
 
 const ID_TOO_LOW: Error =
@@ -67,7 +68,7 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     stream.history.added = (stream.history.added + 1).min(i64::MAX as u64);
     options.trim(&mut stream).await?;
     stream.save().await?;
-    // Readers wake even if the stream is no longer than before.
+    // `save` wakes readers only if the stream has grown, which after a trim it may not have.
     blocking::wake(tx, Stream, &words[1]);
     Ok(id.reply())
 }
@@ -148,7 +149,7 @@ fn allowed_ids(word: &[u8], wall_ms: u64) -> Result<RangeInclusive<StreamId>> {
 }
 
 impl Options {
-    /// Returns the words after the options too.
+    /// Parses the options of XADD or XTRIM, and returns them with the words that follow.
     fn parse(words: &[Bytes]) -> Result<(Options, &[Bytes])> {
         let natural = |name: &str, word: &Bytes| {
             u64::try_from(word.integer()?).map_err(|_| Error::new(format!("ERR The {name} argument must be >= 0.")))

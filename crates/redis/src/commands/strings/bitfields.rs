@@ -32,7 +32,7 @@ struct Field {
 }
 
 struct Change {
-    /// INCRBY, or else SET.
+    /// True for INCRBY, false for SET.
     adds: bool,
     number: i64,
     overflow: Overflow,
@@ -65,7 +65,7 @@ impl Field {
         })
     }
 
-    /// The numbers that it can hold.
+    /// The range of numbers that the field can hold.
     fn numbers(&self) -> Range<i128> {
         let count = 1 << self.bits.len();
         if self.is_signed {

@@ -13,7 +13,7 @@ use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
-/// So many bytes are looked at between two calls of `Tx::work`.
+/// This many bytes are processed between two calls of `Tx::work`.
 const CHUNK_BYTES: usize = 1024;
 
 #[rustfmt::skip]
@@ -25,7 +25,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("setbit", 4, WRITE | GROWS, ONE, "bitmap", setbit, "Writes one bit, answers the old one"),
 ];
 
-/// The place of a bit, given in steps of `step` bits.
+/// Parses the offset of a bit, which is given in units of `step` bits.
 pub(crate) fn offset(word: &[u8], step: u32) -> Result<usize> {
     let offset = number::integer(word).and_then(|number| u32::try_from(number).ok()?.checked_mul(step));
     Ok(offset.ok_or(Error::fixed("ERR bit offset is not an integer or out of range"))? as usize)
@@ -89,7 +89,7 @@ fn chunks(bits: Range<usize>) -> impl Iterator<Item = Range<usize>> {
         .map(move |start| start..bits.end.min(start + CHUNK_BYTES * 8))
 }
 
-/// Counts whole bytes, and takes off the bits at both edges.
+/// Counts the set bits in a range: those of all bytes that it touches, less those outside it at both edges.
 fn ones(value: &[u8], bits: &Range<usize>) -> usize {
     let (start, end) = (bits.start / 8, bits.end.div_ceil(8));
     let all: u32 = value[start..end].iter().map(|byte| byte.count_ones()).sum();
@@ -134,7 +134,7 @@ async fn bitpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             return Ok(Reply::count(offset));
         }
     }
-    // Without a last place, the string goes on with zeros.
+    // Without an end of the range, the string counts as padded with zeros.
     let is_beyond = !wanted && words.len() < 5 && !bits.is_empty();
     Ok(if is_beyond {
         Reply::count(bits.end)

@@ -29,7 +29,7 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// `None` if the word is no such option.
+    /// Reads IFEQ, IFNE, IFDEQ or IFDNE with its operand; `None` for any other option.
     pub(crate) fn of(option: &[u8], operand: &Bytes) -> Option<Self> {
         let position = ["ifeq", "ifne", "ifdeq", "ifdne"]
             .iter()
@@ -41,7 +41,7 @@ impl Condition {
         })
     }
 
-    /// A key that is absent equals nothing.
+    /// Tests the condition. A missing key is unequal to every operand.
     pub(crate) fn holds(&self, head: Option<&Head>) -> Result<bool> {
         let is_equal = match head {
             None => false,

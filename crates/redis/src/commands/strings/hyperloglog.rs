@@ -1,4 +1,4 @@
-//! The commands that count distinct elements. A sketch is a string.
+//! The HyperLogLog commands, which estimate the number of distinct elements. Each sketch is stored as a string.
 
 use bytes::Bytes;
 

@@ -64,7 +64,7 @@ async fn string(tx: &Tx, key: &[u8]) -> Result<Bytes> {
     }
 }
 
-/// The places of the common bytes in both strings, the last first.
+/// The positions in both strings of each byte of the subsequence, the last first.
 async fn common(tx: &Tx, left: &[u8], right: &[u8]) -> Result<Vec<(usize, usize)>> {
     let cells = left.len().saturating_mul(right.len());
     if cells > LCS_CELLS_MAX {
@@ -75,7 +75,8 @@ async fn common(tx: &Tx, left: &[u8], right: &[u8]) -> Result<Vec<(usize, usize)
     if cells == 0 {
         return Ok(Vec::new());
     }
-    // Only one row of lengths is kept. A bit for each cell says whether the way back goes up.
+    // Only one row of the table of lengths is kept. For backtracking, one bit for each cell says whether the path goes
+    // up.
     let (mut lengths, mut goes_up) = (vec![0_u16; right.len()], vec![0; cells.div_ceil(8)]);
     let mut cell = 0;
     for byte in left {

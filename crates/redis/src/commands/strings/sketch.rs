@@ -15,7 +15,7 @@ const REGISTERS: usize = 1 << INDEX_BITS;
 const RANK_BITS: usize = 64 - INDEX_BITS as usize;
 const HEADER_BYTES: usize = 16;
 const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS * 6 / 8;
-/// Redis's default.
+/// A longer sparse sketch is stored as dense. This is the default of Redis's `hll-sparse-max-bytes`.
 const SPARSE_BYTES_MAX: usize = 3_000;
 const SPARSE_VALUE_MAX: u8 = 32;
 const OUTDATED: u8 = 0x80;
@@ -24,7 +24,7 @@ const DAMAGED: Error = Error::fixed("INVALIDOBJ Corrupted HLL object detected");
 
 pub(crate) struct Sketch {
     registers: Vec<u8>,
-    /// A dense sketch stays so.
+    /// A sketch that was dense once is never encoded as sparse again.
     is_dense: bool,
 }
 
@@ -38,7 +38,7 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    /// Adds all that a stored sketch has seen.
+    /// Merges a stored sketch into this one.
     pub(crate) fn merge(&mut self, stored: &[u8]) -> Result<()> {
         match stored.split_at_checked(HEADER_BYTES) {
             Some(([b'H', b'Y', b'L', b'L', 0, ..], packed)) if stored.len() == DENSE_BYTES => {
@@ -71,7 +71,7 @@ impl Sketch {
         rest.is_empty().then_some(())
     }
 
-    /// True if a register has changed.
+    /// Adds an element. Returns true if a register has changed.
     pub(crate) fn add(&mut self, element: &[u8]) -> bool {
         let hash = murmur_hash_64a(element, 0xadc8_3b19);
         let rank = (hash >> INDEX_BITS | 1 << RANK_BITS).trailing_zeros() as u8 + 1;
@@ -93,7 +93,7 @@ impl Sketch {
         (0.5 / std::f64::consts::LN_2 * m * m / (z + m * sigma(histogram[0] / m))).round() as u64
     }
 
-    /// Its count is marked as outdated.
+    /// Encodes the sketch, with its cached count marked as outdated.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let header = |form: u8| [*b"HYLL", [form, 0, 0, 0], [0; 4], [0, 0, 0, OUTDATED]].concat();
         if let Some(sparse) = self.with_runs(header(1)) {

@@ -1,4 +1,4 @@
-//! Strings. The whole value lies in the head.
+//! The commands that read and write strings and counters. A string's whole value lies in its key's head.
 
 use bytes::Bytes;
 use torc_txn::Kind;
@@ -41,14 +41,14 @@ pub(crate) const SPECS: &[Spec] = &[
 /// The options of SET and GETEX.
 #[derive(Default)]
 struct Options {
-    /// XX or NX.
+    /// True for XX, false for NX.
     must_exist: Option<bool>,
     /// IFEQ and its kin.
     condition: Option<Box<Condition>>,
     answers_old: bool,
     /// KEEPTTL for SET, PERSIST for GETEX.
     has_ttl_word: bool,
-    /// The unit, and the place of the number among the words.
+    /// The unit of the expiry, and the index of its number among the words.
     time: Option<(Unit, usize)>,
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
     Ok(copy)
 }
 
-/// The places from `first` to `last`. Negative ones count from the end.
+/// The indexes from `first` to `last`, within `length`. Negative ones count from the end.
 pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
     let position = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
     let end = (position(last) + 1).min(length);

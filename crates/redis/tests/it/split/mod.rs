@@ -81,7 +81,7 @@ impl Bucket {
         }
     }
 
-    /// Answers its reports, other than calls. No time passes.
+    /// Runs a coordinator task to its end while no time passes, and returns its reports other than calls.
     fn drive(&mut self, mut routine: Routine, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
         let (mut reports, mut now_ms) = (Vec::new(), 0);
         while !routine.is_over() {

@@ -112,7 +112,8 @@ impl Reader<'_> {
         Ok(&self.text[start..self.at])
     }
 
-    /// Unless the script forbids it, all that C takes for a number is one: `+1`, `0x10`, `inf`.
+    /// Reads a number. Unless the script turns `decode_invalid_numbers` off, it may be any that C reads: `+1`, `0x10`,
+    /// `inf`.
     fn number(&mut self) -> Result<Token> {
         let is_lenient = Setting::DecodeInvalid.value(self.call).is_true();
         let word = self.skip(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))?;
@@ -174,7 +175,7 @@ impl Reader<'_> {
     }
 }
 
-/// The letter that the first escape spells, or the first two.
+/// Decodes the `\u` escape at the start of the text, or two of them if they form a surrogate pair.
 fn unicode(text: &[u8]) -> Option<char> {
     let units = text.chunks_exact(6).map_while(|escape| {
         let digits = escape.strip_prefix(b"\\u")?.iter().map(|&digit| char::from(digit));

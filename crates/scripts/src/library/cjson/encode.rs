@@ -74,7 +74,7 @@ impl Writer<'_> {
         self.out.push("\"")
     }
 
-    /// 0 if the table becomes an object.
+    /// The length of the JSON array that the table becomes, or 0 if it becomes an object.
     fn array_length(&self, table: &Table) -> Result<usize> {
         let (mut count, mut length) = (0, 0);
         for (key, _) in table.pairs() {

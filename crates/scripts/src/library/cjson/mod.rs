@@ -33,7 +33,8 @@ const FUNCTIONS: Functions = &[
     }),
 ];
 
-/// `settings` is a table, or nil for those of the script.
+/// An instance of the library. `settings` is a table of its own settings, or nil if it uses those of the running
+/// script.
 pub(crate) fn library(settings: &Value) -> Rc<Table> {
     let table = bound_library(FUNCTIONS, settings);
     table.set("null", Value::Null);
@@ -72,7 +73,7 @@ impl Setting {
         self.value(call).to_position().unwrap_or(0)
     }
 
-    /// The argument, if it suits this setting.
+    /// Reads an argument as a value for this setting, and fails if it is not a valid one.
     fn read(self, call: &Call, index: usize) -> Result<Value> {
         let (low, high) = match (self, call.value(index)) {
             (Setting::SparseRatio | Setting::SparseSafe, _) => (0, i32::MAX.into()),

@@ -6,7 +6,7 @@ use crate::number;
 use crate::vm::Result;
 use crate::vm::call::{Call, Results};
 
-/// What stands behind a `%`.
+/// One conversion of a format: the flags, width, precision and letter after a `%`.
 struct Directive<'a> {
     flags: &'a [u8],
     width: usize,

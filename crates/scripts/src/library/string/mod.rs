@@ -36,7 +36,7 @@ pub(crate) const FUNCTIONS: Functions = &[
     }),
 ];
 
-/// Positions count from 1, or from the end if they are negative.
+/// The substring from `first` to `last`. Positions count from 1, or from the end if they are negative.
 pub(crate) fn part(text: &[u8], first: i64, last: i64) -> &[u8] {
     let length = text.len() as i64;
     let [first, last] = [first, last].map(|position| if position < 0 { length + position + 1 } else { position });

@@ -1,6 +1,6 @@
 //! Matches Lua's patterns (Lua 5.1 Reference Manual, section 5.4.1) by backtracking.
 //!
-//! A pattern may take exponential time. Each byte that is tested is a tick, so the script pauses and can be ended.
+//! A pattern may take exponential time. Each test of a byte calls `Vm::tick`, so the script pauses and can be ended.
 
 use std::ops::Range;
 
@@ -64,7 +64,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Without captures, the whole match counts as the first.
+    /// The capture with this index, from 0. If the pattern has none, the whole match counts as the first.
     pub(crate) fn capture(&self, index: usize, whole: &[u8]) -> Result<Value> {
         self.call.vm.tick()?;
         match self.captures.get(index) {
@@ -154,7 +154,7 @@ impl<'a> Matcher<'a> {
         Err(self.call.error("invalid pattern capture"))
     }
 
-    /// `%1`: the text of a capture once more.
+    /// Matches a back-reference such as `%1`: the text of a capture once more.
     fn again(&self, index: usize, at: usize) -> Matched {
         match self.captures.get(index) {
             Some(&Capture::Closed(start, end)) => {

@@ -36,7 +36,8 @@ fn is_plain(vm: &Vm, pattern: &[u8]) -> Result<bool> {
     Ok(true)
 }
 
-/// Where the needle first is, from `at` on. It looks for the needle's head in one piece of the text at a time.
+/// Finds the needle in the text from `at` on. It searches for the needle's first bytes in one piece of the text at a
+/// time, so that the script can pause in between.
 pub(crate) fn locate(vm: &Vm, text: &[u8], needle: &[u8], mut at: usize) -> Result<Option<usize>> {
     let head = &needle[..needle.len().min(32)];
     while at + needle.len() <= text.len() {
