@@ -1,44 +1,42 @@
 //! The commands of consistent buckets: Redis's keys and types, laid over ordered records.
 //!
-//! They are the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
-//! coroutine, without a runtime. `docs/internals/transactions.md` shows the records.
+//! They form the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
+//! coroutine, without a runtime. A job enters at `jobs::language`, `dispatch` runs each of its commands, and the
+//! handlers are in `commands`. `docs/internals/transactions.md` shows the records.
 
 #![warn(unreachable_pub)]
 mod backup;
-mod caller;
-mod channels;
+mod blocking;
 mod collection;
 mod commands;
-mod error;
-pub mod flags;
-pub mod glob;
+mod dispatch;
+mod execution;
 pub mod interpreter;
-mod job;
-mod key_places;
-mod language;
+mod jobs;
 pub mod limits;
 pub mod memcached;
 mod memory;
 pub mod notifications;
-pub mod number;
-pub mod operations;
+mod old_paths;
+mod protocol;
 pub mod rdb;
-mod reply;
-mod sketch;
-mod table;
-mod tx;
-pub mod wire;
-mod word;
+#[cfg(test)]
+mod tests;
 
-pub use backup::Piece;
-pub use caller::Caller;
-pub use channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
-pub use commands::collections::streams::{pin_job, pinned};
-pub use commands::keys::type_name;
-pub use job::{JobBuilder, RedisJob};
-pub use key_places::{are_movable, key_places};
-pub use language::Redis;
+pub use backup::piece::Piece;
+pub use commands::table::{commands, find, wait_of};
+pub use execution::flags;
+pub use execution::key_positions::{are_movable, key_positions};
+pub use execution::spec::{Need, Spec};
+pub use jobs::encoding::{JobBuilder, RedisJob};
+pub use jobs::language::Redis;
+pub use jobs::operations;
+pub use jobs::xread_pinning::{pin_job, pinned};
 pub use memory::Memory;
-pub use reply::{RedisReplies, Reply};
-pub use table::{Need, Spec, commands, find, wait_of};
+pub use old_paths::*;
+pub use protocol::caller::Caller;
+pub use protocol::channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
+pub use protocol::reply::{RedisReplies, Reply};
+pub use protocol::type_name::type_name;
+pub use protocol::{glob, number, wire};
 pub use torc_txn::{Job, JobLimits, Replies};

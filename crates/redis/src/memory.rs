@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use torc_txn::{Ending, Job};
 
-use crate::error::Error;
 use crate::interpreter::Interpreter;
-use crate::job::JobBuilder;
-use crate::language::Redis;
-use crate::reply::{RedisReplies, Reply};
+use crate::jobs::encoding::JobBuilder;
+use crate::jobs::language::Redis;
+use crate::protocol::error::Error;
+use crate::protocol::reply::{RedisReplies, Reply};
 
 /// A [`torc_txn::Memory`] that speaks Redis.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl Memory {
         Self(torc_txn::Memory::new(Redis { interpreter }.into()))
     }
 
-    /// What a command answers that `abort_after` has ended.
+    /// The reply of a command that `abort_after` has ended.
     pub fn aborted() -> Reply {
         Error::from(torc_txn::Memory::ABORT).into()
     }

@@ -3,18 +3,32 @@
 use bytes::Bytes;
 use torc_txn::{KeyChange, KeyEvent};
 
-use crate::backup::UNFINISHED;
-use crate::flags::READ;
-use crate::table::Spec;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::execution::flags::READ;
+use crate::execution::spec::Spec;
+use crate::execution::tx::Tx;
+use crate::protocol::reserved_keys::STAGING_PREFIX;
+use crate::protocol::word::Word;
 
-/// The letters of `notify-keyspace-events`, by their bits. The cluster stores those.
+/// The letters of `notify-keyspace-events`, from the lowest bit up. The cluster stores the bits, so the order is fixed.
 const LETTERS: &[u8] = b"g$lshzxetdnKEm";
-/// What `A` stands for.
+/// The bits that the letter `A` stands for.
 const ALL: u16 = (1 << 10) - 1;
 
-/// Reads a value of `notify-keyspace-events`.
+#[derive(Clone, Copy, PartialEq)]
+struct Event<'a> {
+    /// The letter of `notify-keyspace-events` that turns it on.
+    class: u8,
+    name: &'a str,
+}
+
+impl Event<'_> {
+    const SET: Self = Self {
+        class: b'$',
+        name: "set",
+    };
+}
+
+/// Parses a value of `notify-keyspace-events` into its bits.
 pub fn parse_events(letters: &[u8]) -> Option<u16> {
     let bits_of = |letter: u8| if letter == b'A' { Some(ALL) } else { bit_of(letter) };
     letters
@@ -22,7 +36,7 @@ pub fn parse_events(letters: &[u8]) -> Option<u16> {
         .try_fold(0, |bits, letter| Some(bits | bits_of(*letter)?))
 }
 
-/// Writes one as Redis does.
+/// Formats the bits of `notify-keyspace-events` as Redis does.
 pub fn events_text(bits: u16) -> String {
     let (all, rest) = if bits & ALL == ALL {
         ("A", bits & !ALL)
@@ -41,7 +55,7 @@ fn has(bits: u16, letter: u8) -> bool {
     bit_of(letter).is_some_and(|bit| bits & bit != 0)
 }
 
-/// Publishes `keymiss` for the keys that a command is about to read in vain.
+/// Publishes `keymiss` for each missing key that a command is about to read.
 pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     let (first, last, _) = spec.keys;
     if !has(tx.moment().events, b'm') || !spec.has(READ) || first == 0 {
@@ -55,12 +69,12 @@ pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     }
 }
 
-/// Publishes what has happened since the last call. All but expiry and eviction is the work of this command.
+/// Publishes the changes of keys since the last call. Each that is no expiry or eviction is attributed to this command.
 pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
     let mut events = merged(tx.take_events());
     let is_move = matches!(command, "lmove" | "blmove" | "rpoplpush" | "brpoplpush");
     let is_rename = matches!(command, "rename" | "renamenx");
-    // Redis pushes first.
+    // For a move between lists, Redis announces the push before the pop.
     events.sort_by_key(|event| is_move && event.key == words[1] && event.change != KeyChange::Expired);
     for KeyEvent {
         key,
@@ -76,7 +90,7 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
                 if is_rename {
                     publish(tx, b'n', "new", &words[2]);
                 }
-                removal_of(command, words, &key).inspect(|(class, name)| send(*class, name));
+                removal_of(command, words, &key).inspect(|event| send(event.class, event.name));
                 if !is_rename {
                     send(b'g', "del");
                 }
@@ -87,10 +101,10 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
                     send(b'n', "new");
                 }
                 let write = write_of(command, words, &key, has_new_expiry);
-                for (class, name) in write.into_iter().chain(removal_of(command, words, &key)) {
+                for Event { class, name } in write.into_iter().chain(removal_of(command, words, &key)) {
                     send(class, name);
                 }
-                if (has_new_expiry || names_expiry(command, words)) && write == Some((b'$', "set")) {
+                if (has_new_expiry || names_expiry(command, words)) && write == Some(Event::SET) {
                     send(b'g', "expire");
                 }
             }
@@ -98,15 +112,15 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
     }
 }
 
-/// True for a SET with an expiry, which may be the very one that the key had.
+/// True for a SET with an expiry. That may equal the key's old one, in which case the write shows no new expiry.
 fn names_expiry(command: &str, words: &[Bytes]) -> bool {
     let is_expiry = |word: &Bytes| ["ex", "px", "exat", "pxat"].iter().any(|option| word.is(option));
     matches!(command, "setex" | "psetex") || (command == "set" && words[3..].iter().any(is_expiry))
 }
 
-/// One event for several writes of a key in a row.
+/// Merges consecutive writes of one key into one event, and drops the events of an import's staging keys.
 fn merged(mut events: Vec<KeyEvent>) -> Vec<KeyEvent> {
-    events.retain(|event| !event.key.starts_with(UNFINISHED));
+    events.retain(|event| !event.key.starts_with(STAGING_PREFIX));
     events.dedup_by(|later, earlier| {
         let is_own = |event: &KeyEvent| !matches!(event.change, KeyChange::Expired | KeyChange::Evicted);
         let is_same = later.key == earlier.key && is_own(later) && is_own(earlier);
@@ -124,7 +138,7 @@ fn merged(mut events: Vec<KeyEvent>) -> Vec<KeyEvent> {
 }
 
 /// The event of a command that takes elements from this key.
-fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8, &'a str)> {
+fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<Event<'a>> {
     let is_source = || *key == words[1];
     // The direction comes after the keys, which may have any name.
     let last_is = |this: &str, other: &str| {
@@ -133,7 +147,7 @@ fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8,
             .rfind(|word| word.is(this) || word.is(other))
             .is_some_and(|word| word.is(this))
     };
-    Some(match command {
+    let (class, name) = match command {
         "lpop" | "rpop" | "lrem" | "ltrim" => (b'l', command),
         "blpop" | "brpop" => (b'l', &command[1..]),
         "lmpop" | "blmpop" => (b'l', if last_is("left", "right") { "lpop" } else { "rpop" }),
@@ -148,14 +162,15 @@ fn removal_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes) -> Option<(u8,
         "zmpop" | "bzmpop" => (b'z', if last_is("min", "max") { "zpopmin" } else { "zpopmax" }),
         "rename" | "renamenx" if is_source() => (b'g', "rename_from"),
         _ => return None,
-    })
+    };
+    Some(Event { class, name })
 }
 
-/// The event of any other command that writes this key.
-fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: bool) -> Option<(u8, &'a str)> {
+/// The event of a command that writes this key, other than by taking elements from it.
+fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: bool) -> Option<Event<'a>> {
     let is_target = || *key == words[2];
     let has_word = |option: &str| words[2..].iter().any(|word| word.is(option));
-    Some(match command {
+    let (class, name) = match command {
         "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx" | "bitop" => (b'$', "set"),
         "torc.kvput" | "torc.lock" | "torc.mcwrite" => (b'$', "set"),
         "append" | "setrange" | "incrbyfloat" => (b'$', command),
@@ -199,12 +214,13 @@ fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: 
                 .find(|event| words[1].is(&event["xgroup-".len()..]))?,
         ),
         _ => return None,
-    })
+    };
+    Some(Event { class, name })
 }
 
 const GROUP_EVENTS: [&str; 4] = ["xgroup-create", "xgroup-delconsumer", "xgroup-destroy", "xgroup-setid"];
 
-/// Publishes one event, if its class is wanted.
+/// Publishes one event, if `notify-keyspace-events` turns its class on.
 pub(crate) fn publish(tx: &Tx, class: u8, event: &str, key: &[u8]) {
     let moment = tx.moment();
     if !has(moment.events, class) {

@@ -6,10 +6,10 @@ use torc_redis::limits::REPLY_DEPTH_MAX;
 use torc_redis::number::double_text;
 
 use crate::limits::ERROR_BYTES_MAX;
-use crate::meter::{self, Held};
+use crate::metering::meter::{self, Held};
 use crate::number;
-use crate::table::Table;
-use crate::value::{Text, Value};
+use crate::vm::table::Table;
+use crate::vm::value::{Text, Value};
 use crate::vm::{Result, Vm};
 
 pub(crate) fn to_value(vm: &Vm, reply: Reply) -> Result<Value> {
@@ -58,22 +58,23 @@ fn map(vm: &Vm, pairs: impl Iterator<Item = (Reply, Reply)>) -> Result<Value> {
     Ok(table.into())
 }
 
-/// No metamethod runs. The reply counts as memory, because tables that share their parts unfold in it.
+/// Converts a script's result to a reply, without running metamethods. The reply counts as the script's memory, because
+/// a table that is referenced many times is copied into it as many times.
 pub(crate) fn from_value(vm: &Vm, value: &Value) -> Result<Reply> {
-    // A transaction puts one more array around it.
-    Unfolding {
+    // The depth starts at 2, because a transaction puts one more array around the reply.
+    ReplyBuilder {
         vm,
         held: Held::default(),
     }
     .value(value, 2)
 }
 
-struct Unfolding<'a> {
+struct ReplyBuilder<'a> {
     vm: &'a Vm<'a>,
     held: Held,
 }
 
-impl Unfolding<'_> {
+impl ReplyBuilder<'_> {
     fn value(&mut self, value: &Value, depth: usize) -> Result<Reply> {
         self.held.add(size_of::<Reply>());
         self.vm.descend()?;
@@ -121,7 +122,8 @@ impl Unfolding<'_> {
         self.vm.tick().map(|()| parts.concat().into())
     }
 
-    /// A line break would end the reply early, and the rest would pass for another reply.
+    /// The text for a one-line reply, with spaces for line breaks. A line break would end the reply early, and the rest
+    /// would pass for another reply.
     fn line(&mut self, text: &Text) -> Bytes {
         let text = &text[..text.len().min(ERROR_BYTES_MAX)];
         self.held.add(text.len());
@@ -131,7 +133,7 @@ impl Unfolding<'_> {
     }
 }
 
-/// A list that takes no more memory than was counted for it.
+/// Collects into a vector without spare capacity, so that it takes no more memory than was counted for it.
 fn exact<T>(items: impl Iterator<Item = Result<T>>) -> Result<Vec<T>> {
     meter::work(8);
     items.collect::<Result<Box<[T]>>>().map(Vec::from)

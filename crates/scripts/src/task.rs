@@ -4,11 +4,12 @@ use bytes::Bytes;
 use torc_redis::interpreter::{End, Goal, Task};
 
 use crate::cache::Cache;
-use crate::library::{Registry, plain_text};
+use crate::library::plain_text;
 use crate::replies;
-use crate::table::Table;
-use crate::value::{Code, Function, Value};
-use crate::vm::{Fault, Raised, Result, Vm};
+use crate::vm::context::Registry;
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Value};
+use crate::vm::{Fault, Location, Raised, Result, Vm};
 
 pub(crate) fn perform(vm: &Vm, cache: &Cache, task: &Task) -> Result<End> {
     let (source, kind) = match task.goal {
@@ -48,7 +49,7 @@ fn eval(vm: &Vm, main: &Value, task: &Task) -> Result<Value> {
     vm.apply(main, &[])
 }
 
-/// The library registers its functions anew for each call. So a call sees the same on every node.
+/// Calls a function of a library. The library is run anew for each call, so a call sees the same state on every node.
 fn call(vm: &Vm, main: &Value, task: &Task) -> Result<Value> {
     let callback = register(vm, main)?.callbacks.at(task.name.to_ascii_lowercase());
     use_globals(vm, &vm.context.libraries.running);
@@ -76,8 +77,10 @@ fn list(vm: &Vm, words: &[Bytes]) -> Result<Value> {
 
 fn report(raised: &Raised, name: &[u8]) -> String {
     let words = words(&raised.value);
-    match &raised.place {
-        Some((source, line)) => format!("{words} script: {}, on {source}:{line}.", String::from_utf8_lossy(name)),
+    match &raised.location {
+        Some(Location { source, line }) => {
+            format!("{words} script: {}, on {source}:{line}.", String::from_utf8_lossy(name))
+        }
         None => words,
     }
 }

@@ -1,4 +1,4 @@
-//! The elements of a key, apart from how it is stored, and their two forms in a [`Piece`](super::Piece).
+//! The elements of a key, independent of how it is stored, and their two forms in a [`Piece`](super::piece::Piece).
 //!
 //! ```text
 //! plain     string: content type, value     list, set: elements     hash: field, value, …     sorted set: member,
@@ -10,16 +10,16 @@ use bytes::Bytes;
 use torc_txn::Kind;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 
-use crate::commands::collections::streams::id::Id;
+use crate::collection::stream_id::StreamId;
 
-/// Times are those of the calendar.
+/// One element of a key. Times are wall-clock milliseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element {
     String {
         content_type: Bytes,
         value: Bytes,
     },
-    /// Of a list or a set.
+    /// An element of a list, or a member of a set.
     Item(Bytes),
     Field {
         name: Bytes,
@@ -27,16 +27,17 @@ pub(crate) enum Element {
         expires_ms: Option<u64>,
     },
     Scored(Bytes, f64),
-    /// Of a stream, with its fields and values, each after its length. The others follow all entries, in this order.
-    Entry(Id, Bytes),
-    LastId(Id),
+    /// An entry of a stream, with its fields and values, each after its length. The variants below belong to streams
+    /// too, and follow all entries in this order.
+    Entry(StreamId, Bytes),
+    LastId(StreamId),
     History {
         added: u64,
-        deleted_max: Id,
+        deleted_max: StreamId,
     },
     Group {
         name: Bytes,
-        last: Id,
+        last: StreamId,
         entries_read: Option<u64>,
     },
     Consumer {
@@ -48,7 +49,7 @@ pub(crate) enum Element {
     Pending {
         group: Bytes,
         consumer: Bytes,
-        id: Id,
+        id: StreamId,
         delivered_ms: u64,
         deliveries: u64,
     },
@@ -84,9 +85,9 @@ impl Element {
         }
     }
 
-    /// The plain form, which every release reads, unless it can't hold them.
+    /// Encodes elements in the plain form, which every release reads; `None` if that form can't hold them.
     pub(super) fn to_plain(kind: Kind, elements: &[Self], is_last: bool) -> Option<Vec<Bytes>> {
-        let mut words = Vec::from_iter((kind == Kind::Stream).then(|| Id(0).to_bytes()));
+        let mut words = Vec::from_iter((kind == Kind::Stream).then(|| StreamId(0).to_bytes()));
         for element in elements.iter().cloned() {
             match element {
                 Self::String { content_type, value } => words.extend([content_type, value]),
@@ -105,7 +106,7 @@ impl Element {
         Some(words)
     }
 
-    /// Only the last piece of a stream says its last id.
+    /// Decodes the plain form. A stream's last id counts only in its last piece.
     pub(super) fn from_plain(kind: Kind, words: &[Bytes], is_last: bool) -> Option<Vec<Self>> {
         let (last_id, words) = words.split_at_checked(usize::from(kind == Kind::Stream))?;
         let element = |words: &[Bytes]| match (kind, words) {
@@ -123,18 +124,18 @@ impl Element {
                 member.clone(),
                 f64::from_be_bytes(score[..].try_into().ok()?),
             )),
-            (Kind::Stream, [id, fields]) => Some(Self::Entry(Id::from_bytes(id)?, fields.clone())),
+            (Kind::Stream, [id, fields]) => Some(Self::Entry(StreamId::from_bytes(id)?, fields.clone())),
             _ => None,
         };
         let width = if matches!(kind, Kind::List | Kind::Set) { 1 } else { 2 };
         let last_id = last_id
             .iter()
             .filter(|_| is_last)
-            .map(|id| Id::from_bytes(id).map(Self::LastId));
+            .map(|id| StreamId::from_bytes(id).map(Self::LastId));
         words.chunks(width).map(element).chain(last_id).collect()
     }
 
-    /// Its word in the extended form. Only hashes and streams need that.
+    /// Encodes the element as one word of the extended form, which only hashes and streams need.
     pub(super) fn to_word(&self) -> Bytes {
         let word = |letter: u8, numbers: &[u64], texts: &[&Bytes]| {
             let mut word = vec![letter];
@@ -180,7 +181,7 @@ impl Element {
 
     pub(super) fn from_word(word: &Bytes) -> Option<Self> {
         let reader = &mut Reader::new(word);
-        let id = |reader: &mut Reader| Some(Id::new(reader.number()?, reader.number()?));
+        let id = |reader: &mut Reader| Some(StreamId::new(reader.number()?, reader.number()?));
         let maybe = |reader: &mut Reader| Some(reader.number()?.checked_sub(1));
         let element = match reader.byte()? {
             b'f' => Self::Field {

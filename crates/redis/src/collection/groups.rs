@@ -1,4 +1,4 @@
-//! The consumer groups of a stream, as rows of its second tree. Each group and each consumer draws a number.
+//! The consumer groups of a stream, as rows of its second tree. Each group and each consumer gets a unique number.
 //!
 //! ```text
 //! 0, group                  → its number n, last delivered id, 1 + entries read or 0
@@ -14,60 +14,61 @@ use torc_txn::codec::Reader;
 
 use crate::collection::Collection;
 use crate::collection::rows::{Row, packed};
-use crate::commands::collections::streams::id::Id;
-use crate::error::{Error, Result};
+use crate::collection::stream_id::StreamId;
 use crate::limits::CONSUMER_NAME_BYTES_MAX;
 use crate::notifications;
+use crate::protocol::error::{Error, Result};
 
 const GROUPS: u64 = 0;
 
 #[derive(Clone)]
 pub(crate) struct Group {
     pub name: Bytes,
-    /// The last entry that it has delivered.
-    pub last: Id,
-    /// How many entries the stream had got up to that one, if that is known.
+    /// The id of the last entry that the group has delivered.
+    pub last: StreamId,
+    /// How many entries had been added to the stream up to and including that one, if that is known.
     pub entries_read: Option<u64>,
     number: u64,
 }
 
-/// Its times are those of the calendar.
+/// A consumer of a group. Its times are wall-clock milliseconds.
 pub(crate) struct Consumer {
     pub name: Bytes,
     pub seen_ms: u64,
-    /// When it last got an entry.
+    /// When the consumer last got an entry.
     pub active_ms: Option<u64>,
     number: u64,
 }
 
 /// An entry that was delivered, and is not acknowledged yet.
 pub(crate) struct Pending {
-    pub id: Id,
+    pub id: StreamId,
     pub consumer: Bytes,
     pub delivered_ms: u64,
     pub deliveries: u64,
 }
 
-/// Whose rows are listed.
+/// Names one list of rows by their order: the groups, a group's consumers, or the pending entries of a group or
+/// consumer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct List(pub u64);
+pub(crate) struct RowList(pub u64);
 
-impl List {
+impl RowList {
     pub(crate) const GROUPS: Self = Self(GROUPS);
 }
 
 impl Group {
-    pub(crate) fn consumers(&self) -> List {
-        List(self.number << 1)
+    pub(crate) fn consumers(&self) -> RowList {
+        RowList(self.number << 1)
     }
 
-    pub(crate) fn pending(&self) -> List {
-        List(self.number << 1 | 1)
+    pub(crate) fn pending(&self) -> RowList {
+        RowList(self.number << 1 | 1)
     }
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(value);
-        let (number, last) = (reader.counter()?, Id::new(reader.number()?, reader.number()?));
+        let (number, last) = (reader.counter()?, StreamId::new(reader.number()?, reader.number()?));
         let entries_read = reader.number()?.checked_sub(1);
         Some(Self {
             name,
@@ -79,8 +80,8 @@ impl Group {
 }
 
 impl Consumer {
-    pub(crate) fn pending(&self) -> List {
-        List(self.number << 1)
+    pub(crate) fn pending(&self) -> RowList {
+        RowList(self.number << 1)
     }
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
@@ -96,8 +97,8 @@ impl Consumer {
 }
 
 impl Pending {
-    /// With the list of its consumer.
-    fn decode(id: Id, value: &Bytes) -> Option<(Self, List)> {
+    /// Returns the pending entry, and the list of pending entries of its consumer.
+    fn decode(id: StreamId, value: &Bytes) -> Option<(Self, RowList)> {
         let mut reader = Reader::new(value);
         let (owner, delivered_ms, deliveries) = (reader.counter()?, reader.number()?, reader.number()?);
         let consumer = Bytes::copy_from_slice(reader.left());
@@ -108,18 +109,18 @@ impl Pending {
                 delivered_ms,
                 deliveries,
             },
-            List(owner << 1),
+            RowList(owner << 1),
         ))
     }
 }
 
 impl Collection<'_> {
-    /// The ranks of a list, from a name or the bytes of an id on.
-    pub(crate) async fn listed(&mut self, list: List, from: &Bytes) -> Result<Range<u64>> {
+    /// The ranks of a list's rows, beginning at the key `from`, which is a name or the bytes of an id.
+    pub(crate) async fn listed(&mut self, list: RowList, from: &Bytes) -> Result<Range<u64>> {
         self.members.rows(list.0, from).await
     }
 
-    pub(crate) async fn count_of(&mut self, list: List) -> Result<u64> {
+    pub(crate) async fn count_of(&mut self, list: RowList) -> Result<u64> {
         self.listed(list, &Bytes::new())
             .await
             .map(|ranks| ranks.end - ranks.start)
@@ -137,10 +138,10 @@ impl Collection<'_> {
         Group::decode(key, &value).ok_or(Error::DAMAGED)
     }
 
-    /// Stores a group under a name that none has.
-    pub(crate) async fn add_group(&mut self, name: &Bytes, last: Id, entries_read: Option<u64>) -> Result<()> {
-        self.tx.check_members("consumer groups")?;
-        let (name, number) = (name.clone(), self.draw_for(name)?);
+    /// Adds a group. The caller has checked that the stream has none of this name.
+    pub(crate) async fn add_group(&mut self, name: &Bytes, last: StreamId, entries_read: Option<u64>) -> Result<()> {
+        self.tx.check_upgraded("consumer groups")?;
+        let (name, number) = (name.clone(), self.next_number_for(name)?);
         self.put_group(&Group {
             name,
             last,
@@ -180,12 +181,12 @@ impl Collection<'_> {
         Consumer::decode(key, &value).ok_or(Error::DAMAGED)
     }
 
-    /// The consumer of a name, which is added if the group lacks it.
+    /// Returns the consumer with this name, after adding it if the group lacks it.
     pub(crate) async fn join(&mut self, group: &Group, name: &Bytes) -> Result<Consumer> {
         if let Some(consumer) = self.consumer(group, name).await? {
             return Ok(consumer);
         }
-        let (number, seen_ms) = (self.draw_for(name)?, self.tx.moment().wall_ms);
+        let (number, seen_ms) = (self.next_number_for(name)?, self.tx.moment().wall_ms);
         let consumer = Consumer {
             name: name.clone(),
             seen_ms,
@@ -201,7 +202,7 @@ impl Collection<'_> {
         self.members.set(group.consumers().0, &consumer.name, &value).await
     }
 
-    /// Returns how many pending entries went with it.
+    /// Removes a consumer with its pending entries, and returns how many those were.
     pub(crate) async fn remove_consumer(&mut self, group: &Group, consumer: &Consumer) -> Result<u64> {
         let count = self.count_of(consumer.pending()).await?;
         while let Some(rank) = self.listed(consumer.pending(), &Bytes::new()).await?.next() {
@@ -215,7 +216,7 @@ impl Collection<'_> {
             .map(|_| count)
     }
 
-    pub(crate) async fn pending(&mut self, group: &Group, id: Id) -> Result<Option<Pending>> {
+    pub(crate) async fn pending(&mut self, group: &Group, id: StreamId) -> Result<Option<Pending>> {
         let value = self.members.get(group.pending().0, &id.to_bytes()).await?;
         value
             .map(|value| Ok(Pending::decode(id, &value).ok_or(Error::DAMAGED)?.0))
@@ -223,17 +224,22 @@ impl Collection<'_> {
     }
 
     /// The first pending entry from an id on, in the list of a group or of one of its consumers.
-    pub(crate) async fn next_pending(&mut self, group: &Group, list: List, from: Id) -> Result<Option<Pending>> {
+    pub(crate) async fn next_pending(
+        &mut self,
+        group: &Group,
+        list: RowList,
+        from: StreamId,
+    ) -> Result<Option<Pending>> {
         match self.listed(list, &from.to_bytes()).await?.next() {
             Some(rank) => self.pending_at(group, rank).await.map(Some),
             None => Ok(None),
         }
     }
 
-    /// The pending entry at a rank of such a list.
+    /// The pending entry at a rank within the list of a group or of one of its consumers.
     pub(crate) async fn pending_at(&mut self, group: &Group, rank: u64) -> Result<Pending> {
         let row = self.members.row(rank).await?;
-        let id = Id::from_bytes(&row.key).ok_or(Error::DAMAGED)?;
+        let id = StreamId::from_bytes(&row.key).ok_or(Error::DAMAGED)?;
         if row.order == group.pending().0 {
             return Ok(Pending::decode(id, &row.value).ok_or(Error::DAMAGED)?.0);
         }
@@ -245,7 +251,7 @@ impl Collection<'_> {
         &mut self,
         group: &Group,
         consumer: &Consumer,
-        id: Id,
+        id: StreamId,
         delivered_ms: u64,
         deliveries: u64,
     ) -> Result<()> {
@@ -257,8 +263,8 @@ impl Collection<'_> {
             .await
     }
 
-    /// False if the entry was not pending.
-    pub(crate) async fn acknowledge(&mut self, group: &Group, id: Id) -> Result<bool> {
+    /// Removes an entry from the pending ones. Returns false if it was not pending.
+    pub(crate) async fn acknowledge(&mut self, group: &Group, id: StreamId) -> Result<bool> {
         let Some(value) = self.members.unset(group.pending().0, &id.to_bytes()).await? else {
             return Ok(false);
         };
@@ -266,7 +272,7 @@ impl Collection<'_> {
         self.members.unset(owner.0, &id.to_bytes()).await.map(|_| true)
     }
 
-    fn draw_for(&mut self, name: &[u8]) -> Result<u64> {
+    fn next_number_for(&mut self, name: &[u8]) -> Result<u64> {
         if name.len() > CONSUMER_NAME_BYTES_MAX {
             return Err(Error::new(format!(
                 "ERR the name of a group or a consumer may have {CONSUMER_NAME_BYTES_MAX} bytes; use a shorter one"
@@ -276,7 +282,8 @@ impl Collection<'_> {
         Ok(self.history.last_number)
     }
 
-    /// A row for a reply. A slice of its name would keep its whole node in memory.
+    /// Reads a row, and counts it against the command's memory. Its key is copied, since a slice would keep the whole
+    /// node in memory.
     async fn held_row(&mut self, rank: u64) -> Result<Row> {
         let row = self.members.row(rank).await?;
         self.tx.hold(row.key.len() + size_of::<Row>())?;

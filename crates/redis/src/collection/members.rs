@@ -8,27 +8,28 @@ use torc_txn::Kind;
 use torc_txn::mutants::{Mutant, active};
 
 use crate::collection::{Collection, Entry, Side};
-use crate::error::{Error, Result};
 use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
-use crate::number;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
 
 /// Where a member is, or where it would be inserted.
-pub(crate) struct Found {
+pub(crate) struct Lookup {
     pub rank: u64,
     pub hash: u64,
     pub entry: Option<Entry>,
-    /// The member is absent, but an entry that it had before a trim has this rank.
+    /// The member is absent, but a trim has left its old entry at this rank, and the sweep has not removed that yet.
     pub is_trimmed: bool,
 }
 
-/// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
+/// The hash by which a member is ordered. It also serves as a scan's cursor, and has 48 bits because some clients keep
+/// cursors as floats.
 pub(crate) fn hash_of(member: &[u8]) -> u64 {
-    // In unit tests, members often collide.
+    // Unit tests keep only 7 bits, so that members often collide.
     SipHasher13::new().hash(member) >> if cfg!(test) { 57 } else { 16 }
 }
 
 impl Collection<'_> {
-    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Found> {
+    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Lookup> {
         let mut found = self.locate(member).await?;
         if let Some(entry) = &found.entry
             && self.is_trimmed(entry).await?
@@ -40,7 +41,7 @@ impl Collection<'_> {
     }
 
     /// Like [`Collection::find`], but it finds trimmed members too.
-    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Found> {
+    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Lookup> {
         self.tx.work(member.len() / 1024).await;
         let hash = hash_of(member);
         let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
@@ -50,7 +51,7 @@ impl Collection<'_> {
                 break;
             }
             if self.parts.is_equal(&entry.key, member).await? {
-                return Ok(Found {
+                return Ok(Lookup {
                     rank,
                     hash,
                     entry: Some(entry),
@@ -59,7 +60,7 @@ impl Collection<'_> {
             }
             rank += 1;
         }
-        Ok(Found {
+        Ok(Lookup {
             rank,
             hash,
             entry: None,
@@ -71,7 +72,7 @@ impl Collection<'_> {
         Ok(self.find(member).await?.entry.is_some())
     }
 
-    /// The value of a field, for a reply.
+    /// The value of a field, counted against the command's memory.
     pub(crate) async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
         match self.find(field).await?.entry {
             Some(entry) => self.parts.hold(&entry.value).await.map(Some),
@@ -156,7 +157,7 @@ impl Collection<'_> {
         Ok(Box::new(by_note.into_values()))
     }
 
-    async fn insert(&mut self, found: Found, key: &Bytes, value: &Bytes) -> Result<()> {
+    async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {
         self.serial = self.serial.wrapping_add(1);
         let entry = Entry {
             order: found.hash,

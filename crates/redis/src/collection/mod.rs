@@ -1,4 +1,4 @@
-//! A hash, list, set, sorted set or stream: two trees whose roots stand in the key's head.
+//! How a hash, list, set, sorted set or stream is stored: as two trees whose roots lie in the key's head.
 //!
 //! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
 //! |---|---|---|
@@ -11,12 +11,11 @@ mod entry;
 pub(crate) mod field_expiry;
 pub(crate) mod groups;
 mod members;
-mod node;
+pub(crate) mod node;
 mod parts;
 mod rows;
 mod scores;
-#[cfg(test)]
-mod tests;
+pub(crate) mod stream_id;
 mod tree;
 pub(crate) mod trims;
 
@@ -28,6 +27,7 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};
 use torc_txn::{Head, Kind};
 
+use crate::blocking;
 pub(crate) use crate::collection::entry::{Entry, Text};
 pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
@@ -36,12 +36,12 @@ pub(crate) use crate::collection::scores::order_of;
 pub(crate) use crate::collection::scores::score_of;
 pub(crate) use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
-use crate::collection::trims::{BODY_PART, has_body_apart};
-use crate::error::{Error, Result};
+use crate::collection::trims::{BODY_PART, has_external_body};
+use crate::execution::tx::Tx;
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
-use crate::tx::Tx;
+use crate::protocol::error::{Error, Result};
 
-/// A key as one command sees it. A command that changes it ends with [`Collection::save`].
+/// An open collection, as one command sees it. A command that changes it must end with [`Collection::save`].
 pub(crate) struct Collection<'a> {
     pub tx: &'a Tx,
     pub kind: Kind,
@@ -50,40 +50,41 @@ pub(crate) struct Collection<'a> {
     pub members: Tree<'a>,
     /// The last id of a stream, or the number of insertions into a hash or set.
     pub serial: u128,
-    /// Only a stream has one.
+    /// Only a stream has a history.
     pub history: History,
-    /// What trims have left to the sweep.
-    chores: Tree<'a>,
-    /// The number in the note of the last of them.
+    /// A third tree: the tasks that [`trims`] have left to the sweep.
+    sweep_tasks: Tree<'a>,
+    /// The number of the latest trim, which the sweep's note of that trim has too.
     last_trim: u64,
     key: &'a Bytes,
     head: Option<Head>,
     length_before: u64,
-    /// When the index of fields that expire names this key.
+    /// The time under which the sweep's index of expiring fields lists this key.
     indexed_ms: Option<u64>,
 }
 
-/// What a stream remembers beside its entries. It is stored only if it does not follow from them.
+/// What a stream remembers beside its entries. It is stored only if it can't be derived from them.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) struct History {
-    /// How many entries it ever got.
+    /// How many entries were ever added to the stream.
     pub added: u64,
     /// The highest id that XDEL has removed.
     pub deleted_max: u128,
-    /// The last number that a group or a consumer has drawn.
+    /// The last number that was given to a group or a consumer.
     last_number: u64,
 }
 
-/// The body of a head: the last part, both halves of the serial, both roots, and perhaps a history.
+/// The body of a collection's head: the number of the last part, both halves of the serial, both roots, and perhaps a
+/// history.
 #[derive(Default)]
-struct Body {
+pub(crate) struct Body {
     last_part: u64,
     serial: u128,
-    sequence: Node,
-    members: Node,
+    pub sequence: Node,
+    pub members: Node,
     history: History,
-    /// Only a body that lies apart has these.
-    chores: Node,
+    /// Only an [external body](has_external_body) has this and the next field.
+    pub sweep_tasks: Node,
     last_trim: u64,
 }
 
@@ -112,7 +113,7 @@ impl<'a> Collection<'a> {
         }
         tx.work(NODE_WORK).await;
         let body = match head.id {
-            Some(id) if has_body_apart(&head) => Box::pin(Body::load(tx, id)).await?.1,
+            Some(id) if has_external_body(&head) => Box::pin(Body::load(tx, id)).await?,
             _ => Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?,
         };
         let mut collection = Self::of(tx, key, head.kind, Some(head), body);
@@ -148,7 +149,7 @@ impl<'a> Collection<'a> {
             members: Tree::new(parts.clone(), body.members, members_sorted),
             serial: body.serial,
             history: body.history,
-            chores: Tree::new(parts.clone(), body.chores, Sorted::ByOrder),
+            sweep_tasks: Tree::new(parts.clone(), body.sweep_tasks, Sorted::ByOrder),
             last_trim: body.last_trim,
             indexed_ms: None,
             tx,
@@ -185,23 +186,25 @@ impl<'a> Collection<'a> {
         if self.has_field_expiry() || self.indexed_ms.is_some() {
             Box::pin(self.update_index()).await?;
         }
-        let was_apart = self.has_stored_parts() && self.head.as_ref().is_some_and(has_body_apart);
-        let has_chores = self.chores.len() > 0;
+        let was_external = self.has_stored_parts() && self.head.as_ref().is_some_and(has_external_body);
+        let has_sweep_tasks = self.sweep_tasks.len() > 0;
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
-                // Each part went with its element, so a queue that runs empty leaves nothing to sweep.
-                Some(head) if self.has_stored_parts() && !was_apart && !has_chores => self.tx.detach(self.key, head),
+                // Each part was deleted with its element, so a queue that runs empty leaves nothing to sweep.
+                Some(head) if self.has_stored_parts() && !was_external && !has_sweep_tasks => {
+                    self.tx.detach(self.key, head)
+                }
                 _ => _ = self.tx.remove(self.key).await?,
             }
             return Ok(0);
         }
         let mut body = Vec::with_capacity(LEAF_BYTES);
-        if has_chores {
-            self.store_apart();
+        if has_sweep_tasks {
+            self.store_external_body();
         } else {
             self.store(&mut body);
         }
-        if was_apart && !has_chores {
+        if was_external && !has_sweep_tasks {
             self.parts.delete(BODY_PART);
         }
         let head = self
@@ -209,8 +212,8 @@ impl<'a> Collection<'a> {
             .get_or_insert_with(|| self.tx.new_head(self.kind, Bytes::new()));
         (head.id, head.body) = (self.parts.id.get(), body.into());
         self.tx.put_head(self.key, head).await?;
-        if self.sequence.len() > self.length_before && self.kind != Kind::Hash {
-            self.tx.signal(self.kind, self.key);
+        if self.sequence.len() > self.length_before {
+            blocking::wake(self.tx, self.kind, self.key);
         }
         Ok(length)
     }
@@ -234,13 +237,13 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// The ranks between two places of the sequence.
+    /// The ranks of the sequence's elements between two gaps.
     pub(crate) async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))
     }
 
-    /// The value at a rank of the sequence, for a reply.
+    /// The value at a rank of the sequence, counted against the command's memory.
     pub(crate) async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
         self.parts.hold(&self.sequence.at(rank).await?.value).await
     }
@@ -275,7 +278,7 @@ impl<'a> Collection<'a> {
     pub(crate) async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if self.rebuild([0..ranks.start, ranks.end..self.len()]).await? {
             return Ok(());
-        } else if ranks.end - ranks.start > self.few() && self.has_stored_parts() {
+        } else if ranks.end - ranks.start > self.few_elements_max() && self.has_stored_parts() {
             return Box::pin(self.detach(ranks)).await;
         }
         for rank in ranks.rev() {
@@ -284,7 +287,7 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// Removes all other elements of the sequence.
+    /// Removes all elements of the sequence outside these ranks.
     pub(crate) async fn keep_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if !self.rebuild([ranks.clone(), 0..0]).await? {
             self.remove_range(ranks.end..self.len()).await?;
@@ -293,11 +296,12 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// If only a small share of the elements is kept, copies it to new trees. The old ones are swept away later.
+    /// If only a small share of the elements is kept, copies those to new trees and returns true. The sweep deletes the
+    /// old trees later.
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
         let rows = self.row_count();
         let count = rows + kept.iter().map(|ranks| ranks.end - ranks.start).sum::<u64>();
-        if count >= self.len() / 8 || count > self.few() || !self.has_stored_parts() {
+        if count >= self.len() / 8 || count > self.few_elements_max() || !self.has_stored_parts() {
             return Ok(false);
         }
         let mut bytes = 0;
@@ -314,11 +318,13 @@ impl<'a> Collection<'a> {
             return Ok(false);
         }
         let new = Box::pin(self.copy(kept, self.key)).await?;
-        (self.parts, self.sequence, self.members, self.chores) = (new.parts, new.sequence, new.members, new.chores);
+        (self.parts, self.sequence, self.members, self.sweep_tasks) =
+            (new.parts, new.sequence, new.members, new.sweep_tasks);
         Ok(true)
     }
 
-    /// The id and the body of a copy for another key. It has none of the records that wait for the sweep.
+    /// Copies the collection for another key, and returns the id and the body for that key's head. Trimmed records that
+    /// wait for the sweep are not copied.
     pub(crate) async fn duplicate(&mut self, key: &Bytes) -> Result<(Option<u64>, Bytes)> {
         let mut body = Vec::new();
         let mut new = self.copy([0..self.len(), 0..0], key).await?;
@@ -326,7 +332,7 @@ impl<'a> Collection<'a> {
         Ok((new.parts.id.get(), body.into()))
     }
 
-    /// A list, sorted set or stream under a new id, with the elements at these ranks.
+    /// Copies the elements at these ranks of a list, sorted set or stream into a collection with a new id.
     async fn copy<'k>(&mut self, kept: [Range<u64>; 2], key: &'k Bytes) -> Result<Collection<'k>>
     where
         'a: 'k,
@@ -360,7 +366,7 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// Whether the stored head names the id of the parts. Only then does a new head have them swept away.
+    /// Whether the stored head names the id of the parts. Only then does replacing the head make the sweep delete them.
     fn has_stored_parts(&self) -> bool {
         self.head
             .as_ref()
@@ -383,7 +389,7 @@ impl History {
 }
 
 impl Body {
-    fn decode(reader: &mut Reader) -> Option<Body> {
+    pub(crate) fn decode(reader: &mut Reader) -> Option<Body> {
         let wide = |reader: &mut Reader| Some(u128::from(reader.number()?) << 64 | u128::from(reader.number()?));
         let (last_part, serial) = (reader.number()?, wide(reader)?);
         let (sequence, members) = (Node::decode(reader)?, Node::decode(reader)?);

@@ -10,37 +10,37 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number, take_number};
 
 use crate::collection::entry::Entry;
-use crate::collection::tree::Subtree;
 use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
 
 /// No tree reaches this height or count. A record that claims more is damaged.
 const HEIGHT_MAX: u8 = 48;
 const COUNT_MAX: u64 = 1 << 48;
-/// More than the entries of a node have. Beyond it, those that were replaced or removed are dropped.
+/// When `Node::added` exceeds this size, the entries in it that were replaced or removed are dropped. The live entries
+/// of a node are always smaller.
 const ADDED_BYTES_MAX: usize = if cfg!(test) { 64 } else { 12 << 10 };
 
 /// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub height: u8,
-    /// Whether it differs from its record.
+    /// Whether the node differs from its record.
     pub is_changed: bool,
-    slots: Vec<Slot>,
+    spans: Vec<Span>,
     children: Vec<Child>,
-    /// What it was read from.
+    /// The record from which the node was read.
     record: Bytes,
-    /// The entries that it has got since.
+    /// The encoded entries that were added since the node was read.
     added: Vec<u8>,
 }
 
-/// Where an entry's bytes are.
+/// Where an entry's bytes are: in the node's `record` or, if `is_added`, in its `added`.
 #[derive(Debug, Clone, Copy)]
-struct Slot {
+struct Span {
     start: u32,
     length: u16,
-    /// How many of them are its key and value.
+    /// How many of the entry's bytes are its key and value.
     inline_bytes: u16,
-    /// So many bytes of the record hold the entry and its child as they are now; 0 if it holds none, or not both.
+    /// The length of the entry and its child in the record, if both are unchanged and can be copied from there; else 0.
     unchanged_bytes: u16,
     is_added: bool,
 }
@@ -54,10 +54,17 @@ pub(crate) struct Child {
     pub node: Option<Box<Node>>,
 }
 
+/// A stored node, and the number of elements in or below it.
+#[derive(Clone, Copy)]
+pub(super) struct Subtree {
+    pub part: u64,
+    pub count: u64,
+}
+
 impl Node {
     /// The number of its entries.
     pub(crate) fn len(&self) -> usize {
-        self.slots.len()
+        self.spans.len()
     }
 
     /// The number of elements in or below it.
@@ -84,7 +91,7 @@ impl Node {
         (0..length).map(|at| self.entry(at)).collect()
     }
 
-    /// The place of a child's node while that is loaded.
+    /// Where a child's node is kept while it is loaded.
     pub(crate) fn loaded(&mut self, at: usize) -> &mut Option<Box<Node>> {
         &mut self.children[at].node
     }
@@ -100,22 +107,22 @@ impl Node {
     }
 
     pub(crate) fn order(&self, at: usize) -> Option<u64> {
-        Entry::order_in(self.bytes_of(self.slots.get(at)?))
+        Entry::order_in(self.bytes_of(self.spans.get(at)?))
     }
 
     pub(crate) fn entry(&self, at: usize) -> Option<Entry> {
-        let slot = self.slots.get(at)?;
-        if slot.is_added {
-            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(slot))))
+        let span = self.spans.get(at)?;
+        if span.is_added {
+            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(span))))
         } else {
-            Entry::decode(&mut Reader::after(&self.record, slot.start as usize))
+            Entry::decode(&mut Reader::after(&self.record, span.start as usize))
         }
     }
 
     /// Adds an entry, which has a child unless this is a leaf.
     pub(crate) fn insert(&mut self, at: usize, entry: &Entry, child: Option<Child>) {
-        let slot = self.add(entry);
-        self.slots.insert(at, slot);
+        let span = self.add(entry);
+        self.spans.insert(at, span);
         if let Some(child) = child {
             self.children.insert(at, child);
         }
@@ -123,29 +130,29 @@ impl Node {
     }
 
     pub(crate) fn replace(&mut self, at: usize, entry: &Entry) {
-        let slot = self.add(entry);
-        if self.bytes_of(&slot) == self.bytes_of(&self.slots[at]) {
-            self.added.truncate(slot.start as usize);
+        let span = self.add(entry);
+        if self.bytes_of(&span) == self.bytes_of(&self.spans[at]) {
+            self.added.truncate(span.start as usize);
         } else {
-            (self.slots[at], self.is_changed) = (slot, true);
+            (self.spans[at], self.is_changed) = (span, true);
         }
     }
 
     /// Removes an entry, and returns its child.
     pub(crate) fn remove(&mut self, at: usize) -> Option<Child> {
-        self.slots.remove(at);
+        self.spans.remove(at);
         self.is_changed = true;
         (self.height > 0).then(|| self.children.remove(at))
     }
 
     pub(crate) fn set_count(&mut self, at: usize, count: u64) {
         if std::mem::replace(&mut self.children[at].count, count) != count {
-            (self.slots[at].unchanged_bytes, self.is_changed) = (0, true);
+            (self.spans[at].unchanged_bytes, self.is_changed) = (0, true);
         }
     }
 
     pub(crate) fn is_overfull(&self) -> bool {
-        let inline_bytes = || self.slots.iter().map(|slot| usize::from(slot.inline_bytes));
+        let inline_bytes = || self.spans.iter().map(|span| usize::from(span.inline_bytes));
         self.len() > NODE_ENTRIES_MAX || (self.height == 0 && inline_bytes().sum::<usize>() > LEAF_BYTES)
     }
 
@@ -161,40 +168,40 @@ impl Node {
         let mut cut = Node {
             height: self.height,
             is_changed: true,
-            slots: self.slots.drain(entries).collect(),
+            spans: self.spans.drain(entries).collect(),
             children: self.children.drain(children).collect(),
             record: self.record.clone(),
             added: Vec::new(),
         };
-        cut.added = in_use(&self.added, &mut cut.slots);
+        cut.added = in_use(&self.added, &mut cut.spans);
         cut
     }
 
-    /// No fewer bytes than its encoding has.
+    /// An upper bound on the length of the node's encoding.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let child_bytes = if self.height > 0 { 20 } else { 0 };
-        let of_slot = |slot: &Slot| match slot.unchanged_bytes {
-            0 => usize::from(slot.length) + child_bytes,
+        let of_span = |span: &Span| match span.unchanged_bytes {
+            0 => usize::from(span.length) + child_bytes,
             bytes => bytes.into(),
         };
-        2 + self.slots.iter().map(of_slot).sum::<usize>()
+        2 + self.spans.iter().map(of_span).sum::<usize>()
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.height);
         put_number(out, self.len() as u64);
-        // Neighbours in the record are copied together.
+        // Unchanged entries that are adjacent in the record are copied at once.
         let mut run = 0..0;
-        for (at, slot) in self.slots.iter().enumerate() {
-            let start = slot.start as usize;
-            if slot.unchanged_bytes == 0 || start != run.end {
+        for (at, span) in self.spans.iter().enumerate() {
+            let start = span.start as usize;
+            if span.unchanged_bytes == 0 || start != run.end {
                 out.extend_from_slice(&self.record[std::mem::take(&mut run)]);
             }
-            if slot.unchanged_bytes > 0 {
-                run = if run.is_empty() { start } else { run.start }..start + usize::from(slot.unchanged_bytes);
+            if span.unchanged_bytes > 0 {
+                run = if run.is_empty() { start } else { run.start }..start + usize::from(span.unchanged_bytes);
                 continue;
             }
-            out.extend_from_slice(self.bytes_of(slot));
+            out.extend_from_slice(self.bytes_of(span));
             if let Some(child) = self.children.get(at) {
                 put_number(out, child.part);
                 put_number(out, child.count);
@@ -203,7 +210,7 @@ impl Node {
         out.extend_from_slice(&self.record[run]);
     }
 
-    /// Checks all entries, and decodes none.
+    /// Reads a node. Its entries are validated, but stay encoded.
     pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
         let height = reader.byte().filter(|height| *height <= HEIGHT_MAX)?;
         let lengths = u64::from(height > 0)..=NODE_ENTRIES_MAX as u64;
@@ -211,7 +218,7 @@ impl Node {
         if length == 0 {
             return Some(Node::default());
         }
-        let mut slots = Vec::with_capacity(length + 1);
+        let mut spans = Vec::with_capacity(length + 1);
         let mut children = Vec::with_capacity(if height > 0 { length } else { 0 });
         let (mut rest, whole_bytes) = (reader.left(), reader.left().len());
         for _ in 0..length {
@@ -227,7 +234,7 @@ impl Node {
                     node: None,
                 });
             }
-            slots.push(Slot {
+            spans.push(Span {
                 start: (whole_bytes - before) as u32,
                 length,
                 inline_bytes,
@@ -238,26 +245,26 @@ impl Node {
         Some(Node {
             height,
             is_changed: false,
-            slots,
+            spans,
             children,
             record: reader.take(whole_bytes - rest.len())?,
             added: Vec::new(),
         })
     }
 
-    fn bytes_of(&self, slot: &Slot) -> &[u8] {
-        let bytes = if slot.is_added { &self.added[..] } else { &self.record };
-        &bytes[slot.start as usize..][..slot.length.into()]
+    fn bytes_of(&self, span: &Span) -> &[u8] {
+        let bytes = if span.is_added { &self.added[..] } else { &self.record };
+        &bytes[span.start as usize..][..span.length.into()]
     }
 
-    fn add(&mut self, entry: &Entry) -> Slot {
+    fn add(&mut self, entry: &Entry) -> Span {
         if self.added.len() > ADDED_BYTES_MAX {
-            self.added = in_use(&self.added, &mut self.slots);
+            self.added = in_use(&self.added, &mut self.spans);
         }
         let (start, inline_bytes) = (self.added.len(), entry.key.inline().len() + entry.value.inline().len());
         self.added.reserve(inline_bytes + 32);
         entry.encode(&mut self.added);
-        Slot {
+        Span {
             start: start as u32,
             length: (self.added.len() - start) as u16,
             inline_bytes: inline_bytes as u16,
@@ -267,12 +274,12 @@ impl Node {
     }
 }
 
-/// The added entries that these slots name. The slots point into the result from now on.
-fn in_use(added: &[u8], slots: &mut [Slot]) -> Vec<u8> {
+/// Compacts `added` to the entries that these spans name. Afterwards the spans point into the result.
+fn in_use(added: &[u8], spans: &mut [Span]) -> Vec<u8> {
     let mut kept = Vec::new();
-    for slot in slots.iter_mut().filter(|slot| slot.is_added) {
-        let start = std::mem::replace(&mut slot.start, kept.len() as u32);
-        kept.extend_from_slice(&added[start as usize..][..slot.length.into()]);
+    for span in spans.iter_mut().filter(|span| span.is_added) {
+        let start = std::mem::replace(&mut span.start, kept.len() as u32);
+        kept.extend_from_slice(&added[start as usize..][..span.length.into()]);
     }
     kept
 }

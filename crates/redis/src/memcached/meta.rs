@@ -6,17 +6,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-use super::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
-use super::{Answer, BAD_LINE, number};
-use crate::error::{Error, Result};
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten, Store};
+use crate::memcached::{Answer, BAD_LINE, number};
+use crate::protocol::error::{Error, Result};
 
-/// memcached takes each of them in any command. `P` and `L` are for proxies.
+/// The known flags. memcached accepts each of them in any command. `P` and `L` are for proxies.
 const FLAGS: &[u8] = b"bcfkqstuvxCDEFIJLMNOPRT";
 const OPAQUE_BYTES_MAX: usize = 32;
 
 struct Request<'a> {
-    /// As the client wrote it.
+    /// The key as the client wrote it, which may be in base 64.
     key_word: &'a [u8],
     key: Vec<u8>,
     flags: &'a [&'a [u8]],
@@ -41,9 +41,9 @@ pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer
         Ok(Some(item)) if verb == b'a' && request.has(b'v') => request.answer_value(tx, &item, "", answer),
         Ok(_) if request.has(b'q') => {}
         Ok(item) => request.answer(tx, "HD", item.as_ref(), "", answer),
-        Err(Unmet::NotStored) => request.answer(tx, "NS", None, "", answer),
-        Err(Unmet::Exists) => request.answer(tx, "EX", None, "", answer),
-        Err(Unmet::NotFound) => request.answer(tx, "NF", None, "", answer),
+        Err(NotWritten::NotStored) => request.answer(tx, "NS", None, "", answer),
+        Err(NotWritten::Exists) => request.answer(tx, "EX", None, "", answer),
+        Err(NotWritten::NotFound) => request.answer(tx, "NF", None, "", answer),
     }
     Ok(())
 }
@@ -86,7 +86,7 @@ impl<'a> Request<'a> {
         self.word(letter).map(|word| number(word).ok_or_else(bad)).transpose()
     }
 
-    /// Writes the code, and what the flags ask for, in their order.
+    /// Writes a response line: the code, the values that the flags ask for in their order, and `more`.
     fn answer(&self, tx: &Tx, code: &str, item: Option<&Item>, more: &str, answer: &mut Answer) {
         let mut line = code.as_bytes().to_vec();
         for flag in self.flags {
@@ -109,17 +109,17 @@ impl<'a> Request<'a> {
         answer.line(&[&item.head.body]);
     }
 
-    /// The item, unless it has another CAS value than the client's.
-    async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, Unmet>> {
+    /// Reads the item, unless the flag `C` gives another CAS value than it has.
+    async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, NotWritten>> {
         let compare: Option<u64> = self.number(b'C')?;
         Ok(match Item::read(tx, &self.key).await? {
-            Some(item) if compare.is_some_and(|compare| compare != item.cas()) => Err(Unmet::Exists),
-            item => item.ok_or(Unmet::NotFound),
+            Some(item) if compare.is_some_and(|compare| compare != item.cas()) => Err(NotWritten::Exists),
+            item => item.ok_or(NotWritten::NotFound),
         })
     }
 }
 
-/// The first client to find an item missing, stale or about to expire wins the right to fetch it anew.
+/// Runs `mg`. The first client to find an item missing, stale or about to expire wins the right to recompute it.
 async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> {
     let (key, time, recache) = (&request.key, request.number(b'T')?, request.number::<i64>(b'R')?);
     let (mut item, is_new) = match (Item::find(tx, key).await?, request.number(b'N')?) {
@@ -134,7 +134,7 @@ async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> 
         }
     };
     let is_ending = recache.is_some_and(|seconds| (0..seconds).contains(&item.ttl_seconds(tx)));
-    // A plain read may claim a stale item too: if it runs twice, the item is only fetched later.
+    // An `mg` that was sent as a read may claim a stale item too. If it runs twice, the item is only recomputed later.
     let has_won = !item.is_claimed && (is_new || is_ending || item.is_stale) && !tx.moment().keeps_expired;
     let marks = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
     let more = String::from_iter(marks.into_iter().filter_map(|(is_set, mark)| is_set.then_some(mark)));
@@ -170,7 +170,7 @@ async fn describe(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result
     Ok(())
 }
 
-async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, Unmet>> {
+async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, NotWritten>> {
     let mode = match &request.word(b'M').unwrap_or(b"S").to_ascii_uppercase()[..] {
         b"S" => Mode::Set,
         b"E" => Mode::Add,
@@ -192,10 +192,10 @@ async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result
     store.run(tx, &request.key).await
 }
 
-async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), Unmet>> {
+async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), NotWritten>> {
     let mut item = match request.compared(tx).await? {
         Ok(item) => item,
-        Err(unmet) => return Ok(Err(unmet)),
+        Err(reason) => return Ok(Err(reason)),
     };
     if request.has(b'x') {
         (item.head.body, item.flags) = (Bytes::new(), 0);
@@ -212,7 +212,7 @@ async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<()
     Ok(Ok(()))
 }
 
-async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Item, Unmet>> {
+async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Item, NotWritten>> {
     let is_up = match request.word(b'M').unwrap_or(b"+") {
         b"I" | b"i" | b"+" => true,
         b"D" | b"d" | b"-" => false,
@@ -226,13 +226,13 @@ async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Ite
         .await?
         .is_some_and(|item| item.head.body.is_empty())
     {
-        // memcached says so before it compares.
+        // memcached reports an empty value before it compares CAS values.
         return Err(Error::fixed(NOT_A_NUMBER));
     }
     let mut item = match (request.compared(tx).await?, request.number(b'N')?) {
         (Ok(mut item), _) => item.count(is_up, step).map(|()| item)?,
-        (Err(Unmet::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,
-        (Err(unmet), _) => return Ok(Err(unmet)),
+        (Err(NotWritten::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,
+        (Err(reason), _) => return Ok(Err(reason)),
     };
     request.number(b'T')?.inspect(|time| item.set_time(tx, *time));
     item.write(tx, &request.key, request.number(b'E')?).await?;

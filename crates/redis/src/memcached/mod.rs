@@ -9,11 +9,11 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::flags::{NO_SCRIPT, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{NONE, Spec, spec};
-use crate::tx::Tx;
+use crate::execution::flags::{NO_SCRIPT, READ, WRITE};
+use crate::execution::spec::{NONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -29,7 +29,7 @@ pub fn words_of(line: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     line.split(|byte| *byte == b' ').filter(|word| !word.is_empty())
 }
 
-/// A number of the protocol.
+/// Parses a decimal number in a command line.
 pub fn number<T: FromStr>(word: &[u8]) -> Option<T> {
     std::str::from_utf8(word).ok()?.parse().ok()
 }
@@ -86,7 +86,7 @@ impl Answer {
     }
 }
 
-/// `line data`
+/// `TORC.MCREAD line data` or `TORC.MCWRITE line data`: answers the bytes for the client, and the counts for `stats`.
 async fn run(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (line, data, mut answer) = (&words[1], &words[2], Answer::default());
     if writes(line) && !words[0].eq_ignore_ascii_case(b"torc.mcwrite") {

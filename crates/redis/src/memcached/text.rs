@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 
-use super::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
-use super::{Answer, BAD_LINE, UNKNOWN, number};
-use crate::error::{Error, Result};
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
+use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten, Store};
+use crate::memcached::{Answer, BAD_LINE, UNKNOWN, number};
+use crate::protocol::error::{Error, Result};
 
 pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mut Answer) -> Result<()> {
     match (name, words) {
@@ -26,7 +26,7 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
             ]);
             Ok(())
         }
-        // A key may be called so too.
+        // `noreply` is an option only after other words, since a key may have that name too.
         (_, [words @ .., b"noreply"]) if !words.is_empty() || name == b"flush_all" => {
             change(tx, name, words, data, answer).await.map(drop)
         }
@@ -125,9 +125,9 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             answer.sets += 1;
             match store.run(tx, checked(key)?).await? {
                 Ok(_) => "STORED",
-                Err(Unmet::NotStored) => "NOT_STORED",
-                Err(Unmet::Exists) => "EXISTS",
-                Err(Unmet::NotFound) => "NOT_FOUND",
+                Err(NotWritten::NotStored) => "NOT_STORED",
+                Err(NotWritten::Exists) => "EXISTS",
+                Err(NotWritten::NotFound) => "NOT_FOUND",
             }
             .to_owned()
         }

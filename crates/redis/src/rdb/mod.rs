@@ -20,8 +20,8 @@ use crc_fast::CrcAlgorithm::Crc64Redis;
 use torc_txn::Kind;
 use torc_txn::limits::HELD_BYTES_MAX;
 
-use crate::backup::Element;
-use crate::error::Error;
+use crate::backup::element::Element;
+use crate::protocol::error::Error;
 
 pub use file::{Found, is_file, read_file};
 use input::Input;
@@ -32,10 +32,10 @@ const LIBRARY: u8 = 245;
 /// Valkey counts its versions from here, and has other types than Redis from 22 on.
 const VALKEY_VERSION_MIN: u32 = 80;
 
-/// Why bytes can't be read.
+/// Why RDB data can't be read.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// How many of them were read.
+    /// How many bytes were read before the damage was noticed.
     pub offset: u64,
     /// The key that was being read.
     pub key: Option<Bytes>,
@@ -62,13 +62,13 @@ impl From<Damage> for Error {
     }
 }
 
-/// The part of a payload before its version, and that version.
+/// Verifies a payload's checksum, and returns a reader of its body that knows the payload's version.
 fn open(payload: &[u8]) -> Result<Input<&[u8]>, Error> {
-    const UNSOUND: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
-    let (covered, checksum) = payload.split_last_chunk().ok_or(UNSOUND)?;
-    let (body, version) = covered.split_last_chunk().ok_or(UNSOUND)?;
+    const BAD_PAYLOAD: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
+    let (covered, checksum) = payload.split_last_chunk().ok_or(BAD_PAYLOAD)?;
+    let (body, version) = covered.split_last_chunk().ok_or(BAD_PAYLOAD)?;
     if crc_fast::checksum(Crc64Redis, covered) != u64::from_le_bytes(*checksum) {
-        return Err(UNSOUND);
+        return Err(BAD_PAYLOAD);
     }
     let mut input = Input::new(body, HELD_BYTES_MAX as u64);
     input.unpacked_bytes_left = HELD_BYTES_MAX as u64;
@@ -94,7 +94,7 @@ pub(crate) fn restore(payload: &[u8], take: &mut dyn FnMut(Element) -> Result<()
     Ok(kind)
 }
 
-/// The texts in a payload of FUNCTION DUMP.
+/// Gives the source text of each library in a payload of FUNCTION DUMP to `take`.
 pub(crate) fn restore_libraries(payload: &[u8], take: &mut dyn FnMut(Bytes) -> Result<(), Error>) -> Result<(), Error> {
     let mut input = open(payload)?;
     while !input.is_at_end() {

@@ -11,18 +11,18 @@ use std::io::Read;
 use bytes::Bytes;
 use torc_txn::codec::put_bytes;
 
-use crate::backup::Element;
-use crate::commands::collections::streams::id::Id;
+use crate::backup::element::Element;
+use crate::collection::stream_id::StreamId;
 use crate::rdb::Damage;
 use crate::rdb::input::Input;
 use crate::rdb::lists::{Items, Layout};
 use crate::rdb::values::Take;
 
 const DELETED: i64 = 1;
-/// An entry has the names of its node.
+/// The flag of an entry that has the same field names as its node, and so stores only values.
 pub(super) const SAME_NAMES: i64 = 2;
-/// The first revisions that have the counts of Redis 7.0, the times of 7.2, the producers of 8.6, and the entries that
-/// a consumer has given back of 8.8.
+/// The revisions of the encoding that added the counts of Redis 7.0, the active times of 7.2, the producers of 8.6, and
+/// the entries that a consumer has given back of 8.8.
 const WITH_COUNTS: usize = 1;
 const WITH_ACTIVE_TIMES: usize = 2;
 const WITH_PRODUCERS: usize = 3;
@@ -53,7 +53,7 @@ pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read
 fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
     let (first, whole) = (input.string()?, input.string()?);
     let damaged = || input.damage("the node of a stream that ends there is damaged");
-    let (first, mut items) = Id::from_bytes(&first)
+    let (first, mut items) = StreamId::from_bytes(&first)
         .zip(Items::new(Layout::Listpack, &whole))
         .ok_or_else(damaged)?;
     let names = names(&mut items).ok_or_else(damaged)?;
@@ -66,7 +66,7 @@ fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Re
     Ok(())
 }
 
-/// Reads the front of a node, and returns a reader at its names with their number.
+/// Reads the header of a node. Returns a reader positioned at its field names, and their number.
 fn names<'a>(items: &mut Items<'a>) -> Option<(Items<'a>, i64)> {
     let count = items.integer().and(items.integer()).and(items.integer())?;
     let names = items.clone();
@@ -74,9 +74,9 @@ fn names<'a>(items: &mut Items<'a>) -> Option<(Items<'a>, i64)> {
     (items.integer()? == 0).then_some((names, count))
 }
 
-fn entry(items: &mut Items, first: Id, (names, count): &(Items, i64)) -> Option<(i64, Element)> {
+fn entry(items: &mut Items, first: StreamId, (names, count): &(Items, i64)) -> Option<(i64, Element)> {
     let (flags, ms) = (items.integer()?, first.ms().wrapping_add_signed(items.integer()?));
-    let id = Id::new(ms, first.sequence().wrapping_add_signed(items.integer()?));
+    let id = StreamId::new(ms, first.sequence().wrapping_add_signed(items.integer()?));
     let (mut names, mut fields) = ((flags & SAME_NAMES != 0).then(|| names.clone()), Vec::new());
     for _ in 0..if names.is_some() { *count } else { items.integer()? } {
         let name = names.as_mut().map_or_else(|| items.text(), Items::text)?;
@@ -112,7 +112,7 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
             let known = pending
                 .remove(&id)
                 .ok_or_else(|| input.damage("a consumer has an entry that is not pending"));
-            let (id, (delivered_ms, deliveries)) = (Id(u128::from_be_bytes(id)), known?);
+            let (id, (delivered_ms, deliveries)) = (StreamId(u128::from_be_bytes(id)), known?);
             take(Element::Pending {
                 group: group.clone(),
                 consumer: consumer.clone(),
@@ -139,13 +139,13 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
         read_ids(input, name, take)?;
     }
     if revision >= WITH_RETURNED {
-        // They wait at a consumer without a name, until another one claims them.
+        // Entries that were given back are assigned to a consumer with an empty name, until another one claims them.
         read_ids(input, Bytes::new(), take)?;
     }
     Ok(())
 }
 
-/// What XADD remembers for some seconds to recognise a repeated entry.
+/// Skips what Redis's XADD remembers for some seconds to recognise a repeated entry.
 fn skip_producers(input: &mut Input<impl Read>) -> Result<(), Damage> {
     input.skip_lengths(2)?;
     for _ in 0..input.length()? {

@@ -2,12 +2,15 @@
 
 use std::rc::Rc;
 
-use crate::library::{Buffer, Call, Functions, Results, none, one};
+use crate::library::buffer::Buffer;
+use crate::library::native::{self, Functions, none, one};
 use crate::limits::MEMORY_BYTES_MAX;
-use crate::table::Table;
-use crate::value::{Code, Function, Text, Value};
+use crate::metering::meter;
 use crate::vm::Result;
-use crate::{meter, number, syntax};
+use crate::vm::call::{Call, Results};
+use crate::vm::table::Table;
+use crate::vm::value::{Code, Function, Text, Value};
+use crate::{number, syntax};
 
 const FUNCTIONS: Functions = &[
     ("assert", assert),
@@ -36,7 +39,7 @@ const FUNCTIONS: Functions = &[
 ];
 
 pub(crate) fn library() -> Rc<Table> {
-    let table = super::library(FUNCTIONS);
+    let table = native::library(FUNCTIONS);
     table.set("_VERSION", "Lua 5.1");
     table.set(
         "pairs",
@@ -59,7 +62,7 @@ pub(crate) fn plain_text(value: &Value) -> Text {
     })
 }
 
-/// True and the results, or false and what `handle` makes of the error.
+/// The results of a protected call: true and the call's results, or false and what `handle` makes of the error.
 pub(crate) fn protected(results: Results, handle: impl FnOnce(Value) -> Result<Value>) -> Results {
     match results {
         Ok(values) => {
@@ -70,7 +73,7 @@ pub(crate) fn protected(results: Results, handle: impl FnOnce(Value) -> Result<V
     }
 }
 
-/// As in Redis, the error of a command arrives as a string.
+/// As in Redis, `pcall` returns the error of a command as a string, not as a table.
 fn pcall(call: &Call) -> Results {
     protected(
         call.vm.call(call.any(1)?.clone(), call.arguments[1..].to_vec()),

@@ -2,8 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::library::{Call, Functions, Results, none, one};
-use crate::table::Table;
+use crate::library::native::{self, Functions, none, one};
+use crate::vm::call::{Call, Results};
+use crate::vm::table::Table;
 
 const FUNCTIONS: Functions = &[
     ("abs", |call| one(call.number(1)?.abs())),
@@ -38,7 +39,7 @@ const FUNCTIONS: Functions = &[
 ];
 
 pub(crate) fn library() -> Rc<Table> {
-    let table = super::library(FUNCTIONS);
+    let table = native::library(FUNCTIONS);
     table.set("pi", std::f64::consts::PI);
     table.set("huge", f64::INFINITY);
     table
@@ -83,16 +84,16 @@ fn split_fraction(call: &Call) -> Results {
 fn seed(call: &Call) -> Results {
     call.vm
         .context
-        .chance
+        .random_state
         .set(u64::from(call.integer(1)? as u32) << 16 | 0x330E);
     none()
 }
 
 fn random(call: &Call) -> Results {
     const HIGHEST: u64 = (1 << 31) - 1;
-    let chance = &call.vm.context.chance;
-    chance.set(chance.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) % (1 << 48));
-    let fraction = ((chance.get() >> 17) % HIGHEST) as f64 / HIGHEST as f64;
+    let random_state = &call.vm.context.random_state;
+    random_state.set(random_state.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) % (1 << 48));
+    let fraction = ((random_state.get() >> 17) % HIGHEST) as f64 / HIGHEST as f64;
     let (low, high) = match call.count() {
         0 => return one(fraction),
         1 => (1, call.integer(1)?),

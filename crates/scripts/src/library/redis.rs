@@ -3,15 +3,16 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_redis::{Need as Needed, Reply};
+use torc_redis::{Need, Reply};
 
 use crate::library::buffer::PIECE_BYTES;
-use crate::library::{Call, Functions, Results, none, one};
+use crate::library::native::{self, Functions, none, one};
 use crate::limits::{ERROR_BYTES_MAX, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
-use crate::meter::{self, Held};
-use crate::table::Table;
-use crate::value::{Function, Value};
-use crate::vm::{Fault, Need, Result, Resume};
+use crate::metering::meter::{self, Held};
+use crate::vm::call::{Call, Results};
+use crate::vm::table::Table;
+use crate::vm::value::{Function, Value};
+use crate::vm::{Fault, Result, Resume, Suspension};
 use crate::{number, replies};
 
 pub(crate) const FUNCTIONS: Functions = &[
@@ -45,16 +46,17 @@ const CONSTANTS: &[(&str, i32)] = &[
     ("REDIS_VERSION_NUM", 0x07_00_0f),
 ];
 
-/// These functions, and what both scripts and loading libraries have.
+/// A table `redis` with these functions, and with `log` and the constants, which scripts and loading libraries both
+/// have.
 pub(crate) fn library(functions: Functions) -> Rc<Table> {
-    let table = super::library(functions);
+    let table = native::library(functions);
     table.set("log", Function::native(log, Value::Nil));
     table.set("REDIS_VERSION", "7.0.15");
     CONSTANTS.iter().for_each(|&(name, number)| table.set(name, number));
     table
 }
 
-/// The errors of this library are tables, and name no position.
+/// An error of the library `redis`. As in Redis, it is a table with the field `err`, and names no position.
 pub(crate) fn refuse(call: &Call, why: &str) -> Fault {
     call.vm.raise(Table::of("err", format!("ERR {why}")))
 }
@@ -82,7 +84,7 @@ fn command(call: &Call) -> Result<Reply> {
         });
         call.vm.tick()?;
     }
-    match call.vm.suspend(Need::Command(words))? {
+    match call.vm.suspend(Suspension::Command(words))? {
         Resume::Reply(reply) => Ok(reply),
         Resume::Nothing | Resume::Values(_) | Resume::Stop => unreachable!("a job answers a command with a reply"),
     }
@@ -95,7 +97,7 @@ fn reply_of(call: &Call, make: fn(&[u8]) -> Rc<Table>) -> Results {
     }
 }
 
-/// The first of several words is the error's code.
+/// The table that `redis.error_reply` returns. The text's first word is the error's code; a single word gets `ERR`.
 fn error_reply(text: &[u8]) -> Rc<Table> {
     let text = &text[..text.len().min(ERROR_BYTES_MAX)];
     meter::work_on(text.len());
@@ -129,7 +131,7 @@ fn set_protocol(call: &Call) -> Results {
     none()
 }
 
-/// It changes nothing: all replicas of a bucket get every write.
+/// `redis.set_repl` only checks its argument: all replicas of a bucket get every write.
 fn set_replication(call: &Call) -> Results {
     match call.value(1).to_number().unwrap_or(0.0) {
         _ if call.count() != 1 => Err(refuse(call, "redis.set_repl() requires two arguments.")),
@@ -141,7 +143,8 @@ fn set_replication(call: &Call) -> Results {
     }
 }
 
-/// Says whether the caller's grants cover a command. It may read the bucket, or the script would not run.
+/// `redis.acl_check_cmd`: whether the caller's grants cover a command. The caller may read the bucket, or the script
+/// would not run.
 fn is_allowed(call: &Call) -> Results {
     let Some(spec) = torc_redis::find(&call.text(1)?) else {
         return Err(refuse(call, "Invalid command passed to redis.acl_check_cmd()"));
@@ -150,11 +153,11 @@ fn is_allowed(call: &Call) -> Results {
         return one(true);
     };
     one(match spec.need {
-        Needed::Key | Needed::Read => true,
-        Needed::Write => caller.may_write(),
+        Need::Key | Need::Read => true,
+        Need::Write => caller.may_write(),
         // No script can call such a command.
-        Needed::Manage => false,
-        Needed::Channel => caller.may_publish(&call.text(2)?),
+        Need::Manage => false,
+        Need::Channel => caller.may_publish(&call.text(2)?),
     })
 }
 

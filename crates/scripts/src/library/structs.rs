@@ -1,10 +1,12 @@
 //! The library `struct`: numbers and strings in the layouts of a little-endian machine of 64 bits, or as a format says.
 
-use crate::library::search::locate;
-use crate::library::{Buffer, Call, Functions, Results, one};
+use crate::library::buffer::Buffer;
+use crate::library::native::{Functions, one};
+use crate::library::string::search::locate;
 use crate::number;
-use crate::value::{Text, Value};
 use crate::vm::Result;
+use crate::vm::call::{Call, Results};
+use crate::vm::value::{Text, Value};
 
 pub(crate) const FUNCTIONS: Functions = &[("pack", pack), ("unpack", unpack), ("size", size)];
 
@@ -20,9 +22,9 @@ struct Format<'a> {
 
 struct Field {
     letter: u8,
-    /// 0 if the value decides.
+    /// The size in bytes; 0 if it depends on the value.
     size: usize,
-    /// The bytes before it that align it.
+    /// The bytes of padding before the field.
     gap: usize,
 }
 

@@ -1,10 +1,12 @@
 //! The library `table` (Lua 5.1 Reference Manual, section 5.5).
 
-use crate::library::{Buffer, Call, Functions, Results, none, one};
-use crate::meter::Held;
-use crate::syntax::Comparison;
-use crate::value::Value;
+use crate::library::buffer::Buffer;
+use crate::library::native::{Functions, none, one};
+use crate::metering::meter::Held;
 use crate::vm::Result;
+use crate::vm::call::{Call, Results};
+use crate::vm::syntax_tree::Comparison;
+use crate::vm::value::Value;
 
 pub(crate) const FUNCTIONS: Functions = &[
     ("concat", concat),
@@ -69,27 +71,27 @@ fn highest_key(call: &Call) -> Results {
 fn insert(call: &Call) -> Results {
     let table = call.table(1)?;
     let end = table.border() as i64 + 1;
-    let place = match call.count() {
+    let index = match call.count() {
         2 => end,
         3 => call.integer(2)?,
         _ => return Err(call.error("wrong number of arguments to 'insert'")),
     };
-    for position in (place..end).rev() {
+    for position in (index..end).rev() {
         call.vm.raw_set(table, (position + 1).into(), table.at(position))?;
     }
-    call.vm.raw_set(table, place.into(), call.value(call.count()).clone())?;
+    call.vm.raw_set(table, index.into(), call.value(call.count()).clone())?;
     none()
 }
 
 fn remove(call: &Call) -> Results {
     let table = call.table(1)?;
     let last = table.border() as i64;
-    let place = call.integer_or(2, last)?;
-    if !(1..=last).contains(&place) {
+    let index = call.integer_or(2, last)?;
+    if !(1..=last).contains(&index) {
         return none();
     }
-    let removed = table.at(place);
-    for position in place..=last {
+    let removed = table.at(index);
+    for position in index..=last {
         call.vm.raw_set(table, position.into(), table.at(position + 1))?;
     }
     one(removed)
@@ -113,7 +115,7 @@ fn sort(call: &Call) -> Results {
     none()
 }
 
-/// The standard library's sorts can't fail, and may panic if the order contradicts itself.
+/// A sort whose comparison may fail. Rust's own sorts don't allow that, and may panic if the order contradicts itself.
 fn merge_sort(items: &mut [Value], is_less: &impl Fn(&Value, &Value) -> Result<bool>) -> Result<()> {
     let (mut free, mut right) = (0, items.len() / 2);
     if right == 0 {

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use crate::limits::{LOCALS_MAX, SYNTAX_DEPTH_MAX, UPVALUES_MAX};
-use crate::meter::{self, Held};
+use crate::metering::meter::{self, Held};
 use crate::syntax::lexer::{END, Lexer, Token};
-use crate::syntax::{Body, Chunk, Expression, Id, Variable};
-use crate::value::Text;
+use crate::vm::syntax_tree::{Body, Chunk, Expression, ExpressionId, Variable};
+use crate::vm::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
-/// Reads a script. Errors call it `source`.
+/// Parses a script into a syntax tree. `source` is the name that error messages give it.
 pub(crate) fn compile(vm: &Vm, source: &Text, text: &[u8]) -> Result<Rc<Chunk>> {
     let chunk = Chunk {
         source: source.clone(),
@@ -47,10 +47,10 @@ pub(crate) struct Parser<'a> {
 #[derive(Default)]
 pub(crate) struct Scope {
     pub body: Body,
-    /// The index of a name is its slot.
+    /// The local variables that are in scope. The index of a name is its slot.
     pub locals: Vec<Text>,
     pub loops: usize,
-    /// 0 for the main function.
+    /// The line on which the function begins; 0 for the main function.
     line: u32,
 }
 
@@ -95,7 +95,7 @@ impl Parser<'_> {
         Ok(items.into())
     }
 
-    /// Every recursion of the parser goes through here.
+    /// Runs `parse` one level deeper. Every recursion of the parser goes through here, so its depth is bounded.
     pub(crate) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.vm.descend()?;
         if self.depth == SYNTAX_DEPTH_MAX {
@@ -107,12 +107,14 @@ impl Parser<'_> {
         parsed
     }
 
-    pub(crate) fn add(&mut self, expression: Expression) -> Id {
+    pub(crate) fn add(&mut self, expression: Expression) -> ExpressionId {
         self.add_on(self.lexer.last_line, expression)
     }
 
-    pub(crate) fn add_on(&mut self, line: u32, expression: Expression) -> Id {
-        self.chunk.held.add(size_of::<(Expression, u32, Option<Id>)>());
+    pub(crate) fn add_on(&mut self, line: u32, expression: Expression) -> ExpressionId {
+        self.chunk
+            .held
+            .add(size_of::<(Expression, u32, Option<ExpressionId>)>());
         self.chunk.expressions.push((expression, line));
         self.chunk.expressions.len() - 1
     }
@@ -136,7 +138,7 @@ impl Parser<'_> {
     }
 
     /// Reads a name, and finds out which variable it means.
-    pub(crate) fn variable(&mut self) -> Result<Id> {
+    pub(crate) fn variable(&mut self) -> Result<ExpressionId> {
         let name = self.name()?;
         let owner = self.scopes.iter().enumerate().rev().find_map(|(level, scope)| {
             meter::work(1 + (scope.locals.len() + scope.body.captures.len()) / 4);
@@ -162,8 +164,8 @@ impl Parser<'_> {
         Ok(self.add(Expression::Variable(variable, name)))
     }
 
-    /// A function from its parameters on. `names` is `self` or nothing.
-    pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<Id> {
+    /// Parses a function from its parameter list on. `names` holds `self` for a method, and is empty otherwise.
+    pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<ExpressionId> {
         let mut body = Body::default();
         self.expect("(")?;
         let mut is_more = self.lexer.fixed() != ")";

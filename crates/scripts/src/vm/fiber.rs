@@ -10,29 +10,41 @@ use corosensei::{Coroutine, CoroutineResult};
 use torc_redis::Reply;
 
 use crate::limits::STACK_RESERVE_BYTES;
-use crate::value::Value;
-use crate::vm::{Context, Fault, Result, Vm};
+use crate::vm::context::Context;
+use crate::vm::value::Value;
+use crate::vm::{Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
-pub(crate) enum Need {
+pub(crate) enum Suspension {
     Pause,
     Command(Vec<Bytes>),
     Yield(Vec<Value>),
 }
 
-/// What a fiber goes on with.
+/// What a suspended fiber is resumed with.
 pub(crate) enum Resume {
     Nothing,
     Reply(Reply),
     Values(Vec<Value>),
-    /// It returns from all its calls, and runs no more Lua.
+    /// The fiber must return from all its calls, and run no more Lua.
     Stop,
 }
 
-pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);
+impl Resume {
+    /// The arguments of `coroutine.resume`, or none.
+    pub(crate) fn into_values(self) -> Vec<Value> {
+        if let Resume::Values(values) = self {
+            values
+        } else {
+            Vec::new()
+        }
+    }
+}
+
+pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Suspension, Result<T>>>);
 
 impl<T: 'static> Fiber<T> {
-    /// The stack has `stack_bytes`.
+    /// A fiber that runs `main` when it is first resumed. `stack_bytes` must be the size of `stack`.
     pub(crate) fn new(
         context: Rc<Context>,
         stack: DefaultStack,
@@ -45,7 +57,7 @@ impl<T: 'static> Fiber<T> {
                 context,
                 yielder,
                 stack_floor,
-                levels: RefCell::default(),
+                call_stack: RefCell::default(),
                 at: Cell::new(0),
             };
             match resume {
@@ -57,20 +69,21 @@ impl<T: 'static> Fiber<T> {
 }
 
 impl<T> Fiber<T> {
-    pub(crate) fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Need> {
+    pub(crate) fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Suspension> {
         match self
             .0
             .as_mut()
             .filter(|coroutine| !coroutine.done())
             .map(|coroutine| coroutine.resume(resume))
         {
-            Some(CoroutineResult::Yield(need)) => ControlFlow::Continue(need),
+            Some(CoroutineResult::Yield(suspension)) => ControlFlow::Continue(suspension),
             Some(CoroutineResult::Return(result)) => ControlFlow::Break(result),
             None => ControlFlow::Break(Err(Fault::Stopped)),
         }
     }
 
-    /// Ends it, and gives its stack back. An error leaves a deep stack much sooner than unwinding would.
+    /// Ends the fiber, and returns its stack. It is ended by an error, which leaves a deep stack much sooner than
+    /// unwinding would.
     pub(crate) fn stop(&mut self) -> Option<DefaultStack> {
         while self.resume(Resume::Stop).is_continue() {}
         self.0.take().map(Coroutine::into_stack)
@@ -83,7 +96,7 @@ impl<T> Drop for Fiber<T> {
     }
 }
 
-/// Stacks grow downwards on every processor that `corosensei` supports.
+/// The approximate top of the current stack. Stacks grow downwards on every processor that `corosensei` supports.
 #[inline]
 pub(crate) fn stack_address() -> usize {
     let marker = 0u8;

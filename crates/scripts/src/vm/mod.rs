@@ -3,84 +3,51 @@
 //! Two rules keep a script from stalling or crashing the node. Every loop that a script can make long calls `tick`.
 //! Every recursion that a script can make deep calls `descend`. They hold for the parser and the libraries too.
 
+pub(crate) mod call;
+pub(crate) mod context;
 mod errors;
 mod evaluate;
 mod execute;
 mod fiber;
 mod operators;
+pub(crate) mod syntax_tree;
+pub(crate) mod table;
+pub(crate) mod thread;
+pub(crate) mod value;
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use corosensei::Yielder;
 
 pub(crate) use errors::Result;
-pub(crate) use errors::{Fault, Raised};
-pub(crate) use fiber::{Fiber, Need, Resume};
+pub(crate) use errors::{Fault, Location, Raised};
+pub(crate) use fiber::{Fiber, Resume, Suspension};
 
-use torc_redis::Caller;
-
-use crate::heap::Suspects;
-use crate::library::{Call, Libraries, Registry};
 use crate::limits::{CALLS_MAX, SLICE_STEPS};
-use crate::meter::{self, Held};
-use crate::syntax::Id;
-use crate::table::Table;
-use crate::value::{Code, Function, Value};
+use crate::metering::meter::{self, Held};
+use crate::vm::call::Call;
+use crate::vm::context::Context;
+use crate::vm::syntax_tree::ExpressionId;
+use crate::vm::value::{Code, Function, Value};
 use execute::{Flow, Frame};
 
-/// What the coroutines of one script share. No other script sees it.
-pub(crate) struct Context {
-    pub libraries: Rc<Libraries>,
-    pub globals: Rc<Table>,
-    pub suspects: Suspects,
-    /// The state of `math.random`.
-    pub chance: Cell<u64>,
-    pub caller: Option<Caller>,
-    pub is_resp3: Cell<bool>,
-    pub log_lines: Cell<usize>,
-    pub json_settings: OnceCell<Rc<Table>>,
-    /// Present while a library registers its functions.
-    pub registry: RefCell<Option<Registry>>,
-    /// The coroutine that runs, or nil.
-    pub thread: RefCell<Value>,
-}
-
-impl Context {
-    pub(crate) fn new(libraries: Rc<Libraries>, seed: u64, caller: Option<Caller>) -> Context {
-        let (globals, suspects) = (Table::new().frozen(), Suspects::default());
-        suspects.add(&globals);
-        Context {
-            libraries,
-            caller,
-            globals,
-            suspects,
-            chance: Cell::new(seed),
-            is_resp3: Cell::new(false),
-            log_lines: Cell::new(0),
-            json_settings: OnceCell::new(),
-            registry: RefCell::default(),
-            thread: RefCell::default(),
-        }
-    }
-}
-
-/// The main line of a script, or one of its coroutines.
+/// The state of one thread of execution: a script's main thread, or one of its coroutines.
 pub(crate) struct Vm<'a> {
     pub context: Rc<Context>,
-    yielder: &'a Yielder<Resume, Need>,
+    yielder: &'a Yielder<Resume, Suspension>,
     /// The stack may grow down to this address.
     stack_floor: usize,
-    levels: RefCell<Vec<Level>>,
+    call_stack: RefCell<Vec<CallRecord>>,
     /// The expression that the innermost Lua function is at. It is set before anything that can fail.
-    at: Cell<Id>,
+    at: Cell<ExpressionId>,
 }
 
 /// A call that is under way.
-struct Level {
+struct CallRecord {
     function: Rc<Function>,
-    /// Where its caller is.
-    from: Id,
+    /// The expression in the caller that made the call.
+    from: ExpressionId,
 }
 
 impl Vm<'_> {
@@ -89,7 +56,7 @@ impl Vm<'_> {
     pub(crate) fn tick(&self) -> Result<()> {
         meter::work(1);
         if meter::steps() >= SLICE_STEPS {
-            self.suspend(Need::Pause)?;
+            self.suspend(Suspension::Pause)?;
         }
         self.reserve(0)
     }
@@ -103,7 +70,7 @@ impl Vm<'_> {
         }
     }
 
-    /// A tick that also checks the stack.
+    /// Like [`Vm::tick`], and also fails if the stack is nearly full.
     #[inline]
     pub(crate) fn descend(&self) -> Result<()> {
         if fiber::stack_address() < self.stack_floor {
@@ -113,8 +80,8 @@ impl Vm<'_> {
     }
 
     #[cold]
-    pub(crate) fn suspend(&self, need: Need) -> Result<Resume> {
-        match self.yielder.suspend(need) {
+    pub(crate) fn suspend(&self, suspension: Suspension) -> Result<Resume> {
+        match self.yielder.suspend(suspension) {
             Resume::Stop => Err(Fault::Stopped),
             resume => Ok(resume),
         }
@@ -124,12 +91,12 @@ impl Vm<'_> {
         let from = self.at.get();
         loop {
             self.descend()?;
-            if self.levels.borrow().len() == CALLS_MAX {
+            if self.call_stack.borrow().len() == CALLS_MAX {
                 return Err(self.error("stack overflow"));
             }
             let function = self.callable(callee, &mut arguments)?;
             let _held = Held::list::<Value>(arguments.len() + 4);
-            self.levels.borrow_mut().push(Level {
+            self.call_stack.borrow_mut().push(CallRecord {
                 function: function.clone(),
                 from,
             });
@@ -142,9 +109,9 @@ impl Vm<'_> {
                 .map(Flow::Return),
                 Code::Lua(chunk, body) => Frame::run(self, chunk, *body, &function.upvalues, arguments),
             };
-            self.levels.borrow_mut().pop();
+            self.call_stack.borrow_mut().pop();
             self.at.set(from);
-            // Functions such as `pcall` also work on the way back up.
+            // Functions such as `pcall` also do work after their callee returns, so returning needs a tick too.
             self.tick()?;
             match flow? {
                 Flow::Return(values) => return Ok(values),

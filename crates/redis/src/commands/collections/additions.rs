@@ -1,20 +1,20 @@
-//! Additions to one collection that follow one another in a pipeline. They run as one operation, which reads and
-//! writes the head and each node once. If one of them fails, all are taken back and run one by one.
+//! Batches consecutive LPUSH, RPUSH, SADD, HSET or ZADD commands on one key in a pipeline. They run as one operation,
+//! which reads and writes the head and each node once. If one of them fails, all are taken back and run one by one.
 
 use std::iter::Peekable;
 
 use bytes::Bytes;
 use torc_txn::Kind;
 
-use super::arguments::End;
-use super::{hashes, lists, sets, sorted_sets};
 use crate::collection::Collection;
-use crate::error::Result;
-use crate::reply::Reply;
-use crate::table::find;
-use crate::tx::Tx;
+use crate::commands::arguments::End;
+use crate::commands::collections::{hashes, lists, sets, sorted_sets};
+use crate::dispatch;
+use crate::execution::tx::Tx;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
 
-/// Together they stay far below a job's limits, so they fail only where one alone would.
+/// The limits of one batch. They are far below a job's limits, so a batch fails only where one of its commands would.
 const WORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 64 << 10;
 
@@ -34,14 +34,15 @@ pub(crate) struct Additions {
 }
 
 impl Additions {
-    /// Takes `first` and the commands that go with it, if any do.
+    /// Takes `first` and the commands after it that can join its batch. If none can, takes nothing.
     pub(crate) fn gather(
+        tx: &Tx,
         first: &mut Vec<Bytes>,
         rest: &mut Peekable<impl Iterator<Item = Vec<Bytes>>>,
     ) -> Option<Self> {
         let front = first.get(..2)?;
         rest.peek().filter(|next| next.get(1) == Some(&front[1]))?;
-        let (verb, kind) = match find(&front[0])?.name {
+        let (verb, kind) = match tx.commands.find(&front[0])?.name {
             "lpush" => (Verb::Push(End::Low), Kind::List),
             "rpush" => (Verb::Push(End::High), Kind::List),
             "sadd" => (Verb::Sadd, Kind::Set),
@@ -62,7 +63,7 @@ impl Additions {
         Some(Self { verb, kind, commands })
     }
 
-    /// The replies; `None` if one would be an error, and nothing was done.
+    /// Runs the batch, and returns its replies. `None` if a command has failed; then nothing was written.
     pub(crate) async fn run(&self, tx: &Tx) -> Option<Vec<Reply>> {
         tx.operation(Box::pin(self.add_all(tx))).await.ok()
     }
@@ -71,13 +72,13 @@ impl Additions {
         let mut collection = Collection::open(tx, &self.commands[0][1], self.kind).await?;
         let mut replies = Vec::with_capacity(self.commands.len());
         for words in &self.commands {
-            tx.admit(words)?;
+            dispatch::admit(tx, words)?;
             replies.push(match self.verb {
                 Verb::Push(end) => lists::push_to(&mut collection, words, end).await?,
                 Verb::Sadd => sets::sadd_to(&mut collection, words).await?,
                 Verb::Hset => hashes::hset_to(&mut collection, hashes::pairs_of(words)?).await?,
                 Verb::Zadd => {
-                    sorted_sets::zadd_to(&mut collection, sorted_sets::scored_of(tx, words, 0).await?).await?
+                    sorted_sets::zadd_to(&mut collection, sorted_sets::parse_zadd(tx, words, 0).await?).await?
                 }
             });
         }

@@ -7,14 +7,13 @@ use torc_txn::Kind;
 use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, order_of};
-use crate::commands::collections::arguments::{End, lenient_float, unless_negative};
-use crate::commands::collections::counted;
-use crate::error::{Error, Result};
-use crate::flags::{GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::commands::arguments::{End, lenient_float, unless_negative};
+use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -66,7 +65,7 @@ async fn sort(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     for value in values {
         list.insert_at(list.len(), &value.unwrap_or_default()).await?;
     }
-    list.save().await.map(counted)
+    list.save().await.map(Reply::unsigned)
 }
 
 impl<'a> Options<'a> {

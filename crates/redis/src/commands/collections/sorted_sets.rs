@@ -4,15 +4,14 @@ use bytes::Bytes;
 use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, score_of};
-use crate::commands::collections::arguments::End::{self, High, Low};
-use crate::commands::collections::counted;
-use crate::commands::collections::sets::{length, remove};
-use crate::error::{Error, Result};
-use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::commands::arguments::End::{self, High, Low};
+use crate::commands::collections::generic::{length, remove};
+use crate::execution::flags::{FAST, GROWS, READ, WRITE};
+use crate::execution::spec::{ONE, Spec, spec};
+use crate::execution::tx::Tx;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -41,27 +40,30 @@ const OPTIONS: [(&str, u8); 6] = [
     ("incr", INCR),
 ];
 
-pub(super) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
-    let scored = scored_of(tx, words, options).await?;
+pub(crate) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
+    let request = parse_zadd(tx, words, options).await?;
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
-    let reply = zadd_to(&mut set, scored).await?;
+    let reply = zadd_to(&mut set, request).await?;
     set.save().await.map(|_| reply)
 }
 
 /// The options of a ZADD, and its members with their scores.
-type Scored<'a> = (u8, Vec<(&'a Bytes, f64)>);
+pub(super) struct Zadd<'a> {
+    options: u8,
+    members: Vec<(&'a Bytes, f64)>,
+}
 
-pub(super) async fn scored_of<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> Result<Scored<'a>> {
+pub(super) async fn parse_zadd<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> Result<Zadd<'a>> {
     let (options, pairs) = options_and_pairs(&words[2..], options)?;
     let mut members = Vec::with_capacity(pairs.len());
     for [score, member] in pairs {
         tx.work(1).await;
         members.push((member, score.float()?));
     }
-    Ok((options, members))
+    Ok(Zadd { options, members })
 }
 
-pub(super) async fn zadd_to(set: &mut Collection<'_>, (options, members): Scored<'_>) -> Result<Reply> {
+pub(super) async fn zadd_to(set: &mut Collection<'_>, Zadd { options, members }: Zadd<'_>) -> Result<Reply> {
     let (mut count, mut last_score) = (0, Reply::Nil);
     for (member, given) in members {
         let found = set.find(member).await?;
@@ -78,7 +80,7 @@ pub(super) async fn zadd_to(set: &mut Collection<'_>, (options, members): Scored
     Ok(if options & INCR != 0 {
         last_score
     } else {
-        counted(count)
+        Reply::unsigned(count)
     })
 }
 
@@ -146,7 +148,7 @@ async fn zrank(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
         return Ok(if has_score { Reply::NilArray } else { Reply::Nil });
     };
     let rank = set.rank_of(&words[2], &entry).await?;
-    let rank = counted(if end == Low { rank } else { set.len() - 1 - rank });
+    let rank = Reply::unsigned(if end == Low { rank } else { set.len() - 1 - rank });
     Ok(if has_score {
         Reply::Array(vec![rank, Reply::Double(score_of(entry.note))])
     } else {

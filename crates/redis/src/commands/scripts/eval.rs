@@ -3,14 +3,16 @@
 use bytes::Bytes;
 use torc_txn::scripts::{self, Shelf};
 
-use super::run::{Invocation, examine};
-use super::texts::sha_of;
-use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand, value_of};
-use crate::error::{Error, Result};
+use crate::commands::scripts::run::{Invocation, examine};
+use crate::commands::scripts::shebang::{split_shebang, value_of};
+use crate::commands::scripts::texts::sha_of;
+use crate::commands::scripts::{NOT_BUSY, is_flush_mode, unknown_subcommand};
+use crate::commands::subcommands::help;
+use crate::execution::tx::Tx;
 use crate::interpreter::{Flags, Goal};
-use crate::reply::Reply;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
 const HELP: &[&str] = &[
     "SCRIPT LOAD script: stores a script in this bucket, and answers its SHA-1",
@@ -77,7 +79,7 @@ async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
     Ok(Reply::Bulk(sha))
 }
 
-/// The flags of a script, if it has a shebang, and its Lua.
+/// Splits a script into the flags of its shebang, if it has one, and its Lua source.
 fn split(text: &Bytes) -> Result<(Option<Flags>, Bytes)> {
     let (shebang, lua) = split_shebang(text)?;
     let Some(shebang) = shebang else { return Ok((None, lua)) };

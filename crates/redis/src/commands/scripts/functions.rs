@@ -6,16 +6,18 @@ use bytes::Bytes;
 use torc_txn::codec::Reader;
 use torc_txn::scripts::SHA_BYTES;
 
-use super::libraries::Library;
-use super::run::Invocation;
-use super::texts::sha_of;
-use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
-use crate::error::{Error, Result};
+use crate::commands::scripts::libraries::Library;
+use crate::commands::scripts::run::Invocation;
+use crate::commands::scripts::shebang::split_shebang;
+use crate::commands::scripts::texts::sha_of;
+use crate::commands::scripts::{NOT_BUSY, is_flush_mode, unknown_subcommand};
+use crate::commands::subcommands::help;
+use crate::execution::tx::Tx;
 use crate::interpreter::{Function, Goal};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 use crate::rdb;
-use crate::reply::Reply;
-use crate::tx::Tx;
-use crate::word::Word;
 
 const HELP: &[&str] = &[
     "FUNCTION LOAD [REPLACE] code: stores a library in this bucket",
@@ -27,7 +29,7 @@ const HELP: &[&str] = &[
     "FUNCTION RESTORE dump [APPEND|REPLACE|FLUSH]: loads the libraries of such a string",
 ];
 
-/// A dump of release 0.2 is this, each text after its length, and the SHA-1 of all that.
+/// A FUNCTION DUMP of release 0.2 consists of these bytes, each text after its length, and the SHA-1 of all that.
 const OLD_DUMP_START: &[u8] = b"torc functions 1";
 
 pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -79,7 +81,8 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
             library.name.shown()
         )));
     }
-    // Clients load their libraries at each start, and in a split bucket a write of one locks all slots.
+    // An unchanged library is not written again. Clients load theirs at each start, and in a split bucket writing one
+    // locks all slots.
     if old_text.as_ref() != Some(text) {
         Library::delete(tx, &library.name).await?;
         library.store(tx).await?;
@@ -149,7 +152,7 @@ async fn dump(tx: &Tx) -> Result<Reply> {
     )))
 }
 
-/// The texts of a dump.
+/// The source texts of the libraries in a payload of FUNCTION DUMP.
 async fn texts_in(tx: &Tx, dump: &Bytes) -> Result<Vec<Bytes>> {
     const NO_DUMP: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
     let mut texts = Vec::new();

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 
-use crate::error::{Error, Result};
-use crate::flags::NO_SCRIPT;
-use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
+use crate::dispatch;
+use crate::execution::flags::NO_SCRIPT;
+use crate::execution::tx::Tx;
+use crate::interpreter::{End, Flags, Function, Goal, Slice, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
-use crate::reply::Reply;
-use crate::table::find;
-use crate::tx::Tx;
-use crate::word::Word;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::reply::Reply;
+use crate::protocol::word::Word;
 
-/// Commands about a connection or a node. A script runs on the leader, far from both.
+/// Commands about a connection or a node. Scripts may not call them, since a script runs at the leader, far from both.
 const NOT_OF_BUCKETS: &[&str] = &[
     "auth",
     "client",
@@ -39,7 +39,7 @@ const NOT_OF_BUCKETS: &[&str] = &[
     "watch",
 ];
 
-/// `COMMAND what numkeys key… argument…`
+/// The words of an EVAL, EVALSHA or FCALL: `COMMAND script numkeys key… argument…`.
 pub(crate) struct Invocation<'a> {
     keys: &'a [Bytes],
     arguments: &'a [Bytes],
@@ -63,7 +63,7 @@ impl<'a> Invocation<'a> {
         self.keys.first().map(|key| &key[..])
     }
 
-    /// A script without a shebang has no flags.
+    /// Runs the script or function. `flags` is `None` for a script without a shebang.
     pub(crate) async fn run(
         &self,
         tx: &Tx,
@@ -87,26 +87,27 @@ impl<'a> Invocation<'a> {
             seed: tx.random(),
             caller: tx.caller(),
         };
-        Ok(drive(tx, task, is_read_only).await?.0)
+        Ok(drive(tx, task, is_read_only).await?.reply)
     }
 }
 
 /// Compiles a script, or finds the functions of a library.
 pub(crate) async fn examine(tx: &Tx, goal: Goal, text: Bytes) -> Result<Vec<Function>> {
-    Ok(drive(
-        tx,
-        Task {
-            goal,
-            text,
-            ..Task::default()
-        },
-        true,
-    )
-    .await?
-    .1)
+    let task = Task {
+        goal,
+        text,
+        ..Task::default()
+    };
+    Ok(drive(tx, task, true).await?.functions)
 }
 
-async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Function>)> {
+/// What a task has produced. Only [`Goal::Register`] produces functions, and its reply is nil.
+struct Finished {
+    reply: Reply,
+    functions: Vec<Function>,
+}
+
+async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
     let work_max = if task.goal == Goal::Register {
         REGISTER_WORK_MAX
     } else {
@@ -120,17 +121,27 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Fu
     ))?;
     let (mut reply, mut all_work) = (None, 0);
     while all_work < work_max {
-        let (stop, work) = script.go_on(reply.take());
-        all_work += work;
-        tx.work(work).await;
+        let Slice { stop, work_us } = script.advance(reply.take());
+        all_work += work_us;
+        tx.work(work_us).await;
         match stop {
             Stop::Pause => {}
-            Stop::Command(words) => match admit(&words, is_read_only) {
-                Ok(()) => reply = Some(tx.call(&words).await),
+            Stop::Command(words) => match admit(tx, &words, is_read_only) {
+                Ok(()) => reply = Some(dispatch::call(tx, &words).await),
                 Err(error) => reply = Some(error.into()),
             },
-            Stop::End(End::Returned(reply)) => return Ok((reply, Vec::new())),
-            Stop::End(End::Registered(functions)) => return Ok((Reply::Nil, functions)),
+            Stop::End(End::Returned(reply)) => {
+                return Ok(Finished {
+                    reply,
+                    functions: Vec::new(),
+                });
+            }
+            Stop::End(End::Registered(functions)) => {
+                return Ok(Finished {
+                    reply: Reply::Nil,
+                    functions,
+                });
+            }
             Stop::End(End::Failed(error)) => return Err(Error::new(error.replace(['\r', '\n'], " "))),
         }
     }
@@ -140,9 +151,9 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Fu
     )))
 }
 
-fn admit(words: &[Bytes], is_read_only: bool) -> Result<()> {
+fn admit(tx: &Tx, words: &[Bytes], is_read_only: bool) -> Result<()> {
     const NOT_ALLOWED: Error = Error::fixed("ERR This Redis command is not allowed from script");
-    Err(match find(&words[0]) {
+    Err(match tx.commands.find(&words[0]) {
         None if NOT_OF_BUCKETS.iter().any(|name| words[0].is(name)) => NOT_ALLOWED,
         None => Error::fixed("ERR Unknown Redis command called from script"),
         Some(spec) if !spec.takes(words.len()) => {

@@ -1,8 +1,8 @@
-//! Names the texts of scripts. [`torc_txn::scripts`] keeps them.
+//! The SHA-1 by which a script is named. [`torc_txn::scripts`] stores the scripts.
 
 use bytes::Bytes;
 
-use crate::tx::Tx;
+use crate::execution::tx::Tx;
 
 /// The SHA-1 in hexadecimal.
 pub(crate) async fn sha_of(tx: &Tx, text: &[u8]) -> Bytes {

@@ -1,12 +1,14 @@
 //! `cjson.encode`.
 
-use crate::library::buffer::PIECE_BYTES;
+use crate::library::buffer::{Buffer, PIECE_BYTES};
 use crate::library::cjson::Setting;
-use crate::library::{Buffer, Call, Results, one};
-use crate::table::Table;
-use crate::value::Value;
+use crate::library::native::one;
+use crate::metering::meter;
+use crate::number;
+use crate::vm::call::{Call, Results};
+use crate::vm::table::Table;
+use crate::vm::value::Value;
 use crate::vm::{Fault, Result};
-use crate::{meter, number};
 
 pub(crate) fn encode(call: &Call) -> Results {
     call.check(call.count() == 1, 1, "expected 1 argument")?;
@@ -72,7 +74,7 @@ impl Writer<'_> {
         self.out.push("\"")
     }
 
-    /// 0 if the table becomes an object.
+    /// The length of the JSON array that the table becomes, or 0 if it becomes an object.
     fn array_length(&self, table: &Table) -> Result<usize> {
         let (mut count, mut length) = (0, 0);
         for (key, _) in table.pairs() {

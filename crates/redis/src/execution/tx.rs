@@ -1,0 +1,110 @@
+//! What a command handler works with: the job's records ([`torc_txn::Tx`]), the other commands, and the interpreter.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Deref;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::limits::PAUSE_WORK;
+use torc_txn::{Head, Kind};
+
+use crate::execution::command_index::CommandIndex;
+use crate::interpreter::Interpreter;
+use crate::protocol::caller::Caller;
+use crate::protocol::error::{Error, Result};
+use crate::protocol::glob::Matching;
+
+pub(crate) struct Tx {
+    records: Rc<torc_txn::Tx>,
+    /// All commands, since a job or a script calls them by name.
+    pub commands: &'static CommandIndex,
+    interpreter: Option<Rc<dyn Interpreter>>,
+    /// The job is a pipeline of one command.
+    pub is_single_command: Cell<bool>,
+    caller: RefCell<Option<Caller>>,
+}
+
+impl Deref for Tx {
+    type Target = torc_txn::Tx;
+
+    fn deref(&self) -> &torc_txn::Tx {
+        &self.records
+    }
+}
+
+impl Tx {
+    pub(crate) fn new(
+        records: Rc<torc_txn::Tx>,
+        commands: &'static CommandIndex,
+        interpreter: Option<Rc<dyn Interpreter>>,
+    ) -> Self {
+        Self {
+            records,
+            commands,
+            interpreter,
+            is_single_command: Cell::new(false),
+            caller: RefCell::new(None),
+        }
+    }
+
+    pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
+        self.interpreter.as_deref()
+    }
+
+    /// The rights of the client that sent the current command, if the job carries them. If it does not, the client's
+    /// node has already made every check.
+    pub(crate) fn caller(&self) -> Option<Caller> {
+        self.caller.borrow().clone()
+    }
+
+    /// Begins the job's next command: takes the caller's rights out of its words, and remembers them.
+    pub(crate) fn begin(&self, words: &mut [Bytes]) {
+        self.caller.replace(Caller::take_from(words));
+    }
+
+    /// The head for a string that replaces whatever a key holds. Fails if the value is too long for the bucket.
+    pub(crate) fn new_string(&self, value: Bytes) -> Result<Head> {
+        self.check_value(value.len())?;
+        Ok(self.new_head(Kind::String, value))
+    }
+
+    /// Refuses to add data to a full disk or a full bucket.
+    pub(crate) fn check_room(&self) -> Result<()> {
+        if self.moment().is_full {
+            Err(Error::FULL)
+        } else if self.is_out_of_room() {
+            Err(Error::OUT_OF_ROOM)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Refuses a feature whose records a member of the group with an older release could not read.
+    pub(crate) fn check_upgraded(&self, what: &str) -> Result<()> {
+        if self.moment().has_old_members {
+            return Err(Error::new(format!(
+                "ERR {what} can be used once all nodes are upgraded"
+            )));
+        }
+        Ok(())
+    }
+
+    /// True if the command may block. As in Redis, it may not within a transaction or script, nor in a longer pipeline.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.is_single_command.get() && !self.is_nested()
+    }
+
+    /// Matches a glob pattern, and lets the job pause while a long match is under way.
+    pub(crate) async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
+        const STEPS_PER_UNIT: usize = 256;
+        let mut matching = Matching::default();
+        loop {
+            let mut steps = PAUSE_WORK * STEPS_PER_UNIT;
+            let result = matching.advance(pattern, text, &mut steps);
+            self.work(PAUSE_WORK - steps / STEPS_PER_UNIT).await;
+            if let Some(is_match) = result {
+                return is_match;
+            }
+        }
+    }
+}
