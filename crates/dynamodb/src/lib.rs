@@ -11,45 +11,32 @@
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
-mod arn;
-mod caller;
-mod capacity;
-mod counts;
-mod error;
+mod dispatch;
 mod expression;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod idempotency;
+mod indexes;
 mod items;
-mod job;
-mod json;
-mod language;
 pub mod limits;
-mod memory;
-mod messages;
-mod model;
 pub mod mutants;
-mod names;
-mod operations;
-mod pages;
 mod partiql;
-mod pool;
-mod refused;
-mod reply;
-mod retries;
-mod schema;
+mod protocol;
+mod query_scan;
+mod storage;
 mod streams;
 mod sweep;
 mod tables;
 mod ttl;
+mod validation;
 mod value;
-mod work;
 
-pub use arn::is_name as is_table_name;
-pub use caller::{Access, Attempt, Caller, Need, TableNames};
-pub use error::{Error, ErrorKind, Result};
-pub use job::Call;
-pub use language::DynamoDb;
-pub use memory::InMemory;
-pub use operations::{Operation, Plan};
-pub use reply::Response;
+pub use dispatch::job::Call;
+pub use dispatch::language::DynamoDb;
+pub use dispatch::memory::InMemory;
+pub use dispatch::operations::{Operation, Plan};
+pub use protocol::caller::{Access, Attempt, Caller, Need, TableNames};
+pub use protocol::error::{Error, ErrorKind, Result};
+pub use protocol::reply::Response;
 pub use tables::{Restore, RestoreStep, Schemas, inventory};
+pub use validation::arn::is_name as is_table_name;

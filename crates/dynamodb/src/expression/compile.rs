@@ -3,20 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use super::condition::{self, Condition, Operand, Term, Test};
-use super::key_condition::KeyCondition;
-use super::operands::check_types;
-use super::parser::{Node, Parsed, Parser};
-use super::path::{Path, Step, check_disjoint};
-use super::placeholders::Placeholders;
-use super::projection::Projection;
-use super::reserved::is_reserved;
-use super::tokens::{Kind, Token};
-use super::update::{Action, Piece, Update};
-use super::{CONDITION, FILTER, KEY_CONDITION};
-use crate::error::Result;
+use crate::expression::condition::{self, Condition, Operand, Term, Test};
+use crate::expression::key_condition::KeyCondition;
+use crate::expression::operands::check_types;
+use crate::expression::parser::{Node, Parsed, Parser};
+use crate::expression::path::{Path, Step, check_disjoint};
+use crate::expression::placeholders::Placeholders;
+use crate::expression::projection::Projection;
+use crate::expression::reserved::is_reserved;
+use crate::expression::tokens::{Kind, Token};
+use crate::expression::update::{Action, Piece, Update};
+use crate::expression::{CONDITION, FILTER, KEY_CONDITION, messages};
 use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
-use crate::messages::expressions as messages;
+use crate::protocol::error::Result;
 use crate::value::Value;
 
 /// The functions that are conditions, and how many operands they take.

@@ -6,13 +6,13 @@ use std::cmp::Ordering;
 use memchr::memmem;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::path::Path;
-use crate::error::Result;
+use crate::expression::messages;
+use crate::expression::path::Path;
 use crate::limits::CONDITION_OPERANDS_MAX;
-use crate::messages::expressions as messages;
-use crate::pool::Pool;
+use crate::protocol::error::Result;
+use crate::storage::bucket::Pool;
+use crate::storage::work::VISIT_NS;
 use crate::value::{Item, Value};
-use crate::work::VISIT_NS;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Condition {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Operand, Term, Test};
-use crate::error::Result;
+use crate::expression::condition::{Condition, Operand, Term, Test};
+use crate::expression::messages;
 use crate::limits::KEY_CONDITIONS_MAX;
-use crate::messages::expressions as messages;
+use crate::protocol::error::Result;
 use crate::value::Value;
 
 /// One test for each attribute, in the order of the request. Whether they are keys is for the schema to say.

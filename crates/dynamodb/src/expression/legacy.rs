@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::condition::{Condition, Operand, Term, Test};
-use super::key_condition::{KeyCondition, KeyTest};
-use super::path::Path;
-use super::projection::Projection;
-use super::update::{Action, Piece, Update};
-use super::{Expressions, Form};
-use crate::error::Result;
-use crate::json::Json;
+use crate::expression::condition::{Condition, Operand, Term, Test};
+use crate::expression::key_condition::{KeyCondition, KeyTest};
+use crate::expression::path::Path;
+use crate::expression::projection::Projection;
+use crate::expression::update::{Action, Piece, Update};
+use crate::expression::{Expressions, Form, messages};
 use crate::limits::{KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX};
-use crate::messages::expressions as messages;
-use crate::messages::invalid_parameter;
-use crate::messages::values::empty_name;
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::messages::invalid_parameter;
 use crate::value::Value;
+use crate::value::messages::empty_name;
 
 /// One attribute's entry in `Expected`, a filter or `KeyConditions`.
 struct Comparison {

@@ -11,6 +11,7 @@ mod compile;
 mod condition;
 mod key_condition;
 mod legacy;
+pub(crate) mod messages;
 mod operands;
 mod parser;
 mod path;
@@ -28,10 +29,10 @@ pub(crate) use path::{Path, Step, check_disjoint};
 pub(crate) use projection::Projection;
 pub(crate) use update::{Action, Piece, Update};
 
-use crate::error::Result;
-use crate::json::Json;
-use crate::messages::expressions as messages;
-use placeholders::{NAMES, Placeholders, VALUES};
+use crate::expression::messages;
+use crate::expression::placeholders::{NAMES, Placeholders, VALUES};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
 
 const CONDITION: &str = "ConditionExpression";
 const FILTER: &str = "FilterExpression";

@@ -1,11 +1,11 @@
 //! What AWS checks of an operator's operands before it reads an item.
 
-use super::condition::{Operand, Term, Test};
-use crate::error::Result;
+use crate::expression::condition::{Operand, Term, Test};
+use crate::expression::messages;
 use crate::limits::IN_OPERANDS_MAX;
-use crate::messages::expressions as messages;
-use crate::messages::values::Wording;
+use crate::protocol::error::Result;
 use crate::value::Value;
+use crate::value::messages::Wording;
 
 const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 

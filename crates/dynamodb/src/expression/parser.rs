@@ -1,11 +1,11 @@
 //! The three grammars. They check syntax alone, as AWS reports that before anything else, and give nodes in postfix
 //! order.
 
-use super::condition::{Term, Test};
-use super::tokens::{Kind, Token, tokens};
-use crate::error::{Error, Result};
+use crate::expression::condition::{Term, Test};
+use crate::expression::messages;
+use crate::expression::tokens::{Kind, Token, tokens};
 use crate::limits::PARENTHESES_MAX;
-use crate::messages::expressions as messages;
+use crate::protocol::error::{Error, Result};
 
 #[derive(Debug)]
 pub(super) enum Node<'a> {

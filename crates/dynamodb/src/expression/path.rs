@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
-use crate::messages::expressions as messages;
+use crate::expression::messages;
+use crate::protocol::error::{Error, Result};
+use crate::storage::work::VISIT_NS;
 use crate::value::{Item, Value};
-use crate::work::VISIT_NS;
 
 /// In their order, the paths into a value follow the path of that value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::Form;
-use super::tokens::word_length;
-use crate::error::Result;
-use crate::json::Json;
+use crate::expression::tokens::word_length;
+use crate::expression::{Form, messages};
 use crate::limits::{PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
-use crate::messages::expressions as messages;
-use crate::messages::values::{Wording, empty_name};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
 use crate::value::Value;
+use crate::value::messages::{Wording, empty_name};
 
 pub(super) const NAMES: &str = "ExpressionAttributeNames";
 pub(super) const VALUES: &str = "ExpressionAttributeValues";

@@ -7,11 +7,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::{Action, Condition, Expressions, Form, Operand, Path, Piece, Projection, Step, Term, Test, Update};
-use super::{CONDITION, KEY_CONDITION, PROJECTION, UPDATE};
-use crate::error::Result;
-use crate::json::Json;
+use crate::expression::{
+    Action, CONDITION, Condition, Expressions, Form, KEY_CONDITION, Operand, PROJECTION, Path, Piece, Projection, Step,
+    Term, Test, UPDATE, Update,
+};
 use crate::limits::{CONDITION_OPERANDS_MAX, ITEM_BYTES_MAX};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
 use crate::value::{Item, Value, item_size};
 
 /// With the placeholders that the text has.

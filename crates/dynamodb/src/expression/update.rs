@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::path::{Path, check_disjoint};
-use super::projection::Projection;
-use crate::error::{Error, Result};
+use crate::expression::messages;
+use crate::expression::path::{Path, check_disjoint};
+use crate::expression::projection::Projection;
 use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
-use crate::messages::expressions as messages;
-use crate::messages::values::nested_too_deeply;
+use crate::protocol::error::{Error, Result};
+use crate::value::messages::nested_too_deeply;
 use crate::value::{Item, Value};
 
 /// No two targets overlap, so its cost is linear in its own size and the item's. The default changes nothing.

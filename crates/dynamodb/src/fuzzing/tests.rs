@@ -1,8 +1,8 @@
 //! The fuzz targets on seeded bytes, and the golden bytes of the samples.
 
-use super::samples::{self, SAMPLES};
 use crate::Operation;
-use crate::caller::fingerprint;
+use crate::fuzzing::samples::{self, SAMPLES};
+use crate::protocol::caller::fingerprint;
 
 const SEEDS: u64 = 300;
 

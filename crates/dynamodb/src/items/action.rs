@@ -6,22 +6,21 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::caller::{Access, Need};
-use crate::capacity::{Consumed, write_units};
-use crate::error::{Error, Result};
 use crate::expression::{Condition, Update};
+use crate::items::capacity::{Consumed, write_units};
 use crate::items::keys::{self, Source};
 use crate::items::write::{Change, Image, needs_old_attributes};
-use crate::items::{TableName, Wanted};
-use crate::json::Json;
+use crate::items::{TableName, Wanted, messages};
 use crate::limits::ITEM_BYTES_MAX;
-use crate::messages::items as messages;
-use crate::names::Place;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
+use crate::storage::work::VISIT_NS;
 use crate::value::{Item, StoredItem, item_from_json, item_size};
-use crate::work::VISIT_NS;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Write {

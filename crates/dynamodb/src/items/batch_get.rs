@@ -5,20 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::caller::{Access, Caller, Need};
-use crate::capacity::{Detail, read_units};
-use crate::error::Result;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::expression::{Expressions, Form, Projection};
+use crate::items::capacity::{Detail, read_units};
 use crate::items::get::{self, fetch};
 use crate::items::usage::Usage;
-use crate::items::{Request, TableName, keys};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::items::{Request, TableName, keys, messages};
 use crate::limits::{BATCH_READ_BYTES_MAX, BATCH_READS_MAX, JOB_MARGIN_BYTES, PAGE_WORK_MAX};
-use crate::messages::items as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::{Plain, Reply};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::{Plain, Reply};
+use crate::storage::bucket::Pool;
 use crate::value::{Item, StoredItem, item_from_json};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

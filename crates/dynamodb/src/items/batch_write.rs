@@ -8,23 +8,22 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::items::action::check_size;
 use crate::items::keys::{self, Source};
 use crate::items::usage::Usage;
 use crate::items::write::{Change, Image, needs_old_attributes};
-use crate::items::{Request, TableName, Wanted};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::items::{Request, TableName, Wanted, messages};
 use crate::limits::{BATCH_WRITES_MAX, JOB_MARGIN_BYTES};
-use crate::messages::items as messages;
-use crate::messages::values::Wording;
-use crate::names::Place;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
+use crate::value::messages::Wording;
 use crate::value::{Item, StoredItem, item_from_json_in};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

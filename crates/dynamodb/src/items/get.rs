@@ -4,17 +4,17 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::caller::{Access, Caller, Need};
-use crate::capacity::{Consumed, Detail, read_units};
-use crate::error::Result;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::expression::{Expressions, Form, Projection};
 use crate::items::action::attributes;
+use crate::items::capacity::{Consumed, Detail, read_units};
 use crate::items::{Request, TableName, keys};
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
 use crate::value::{Item, StoredItem};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -2,11 +2,11 @@
 
 use torc_txn::Name;
 
-use crate::error::{Error, Result};
+use crate::items::messages;
 use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use crate::messages::items as messages;
-use crate::names::{Hash, Place};
-use crate::schema::{Index, KeyAttribute, Keys, Table};
+use crate::protocol::error::{Error, Result};
+use crate::storage::names::{Hash, Place};
+use crate::storage::schema::{Index, KeyAttribute, Keys, Table};
 use crate::value::{Item, Value};
 
 /// Why a value can't be a key.
@@ -78,7 +78,7 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     }
 }
 
-/// The place of an item or a key, for [`Task::place`](crate::job::Task::place).
+/// The place of an item or a key, for [`Task::place`](crate::dispatch::job::Task::place).
 pub(crate) fn place(table: &Table, item: &Item) -> Place {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
     Hash::of(table.salt, values).place()

@@ -3,8 +3,10 @@
 mod action;
 mod batch_get;
 mod batch_write;
+pub(crate) mod capacity;
 mod get;
 pub(crate) mod keys;
+pub(crate) mod messages;
 mod single;
 mod table_name;
 pub(crate) mod transact;
@@ -17,10 +19,10 @@ pub(crate) use get::{Read, fetch};
 pub(crate) use table_name::TableName;
 pub(crate) use usage::{Usage, Wanted};
 
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::json::Json;
-use crate::operations::{Compile, Compiled};
+use crate::dispatch::job::{self, tasks};
+use crate::dispatch::operations::{Compile, Compiled};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
 
 pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
     ("GetItem", get::compile),

@@ -3,19 +3,18 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::caller::{Caller, Need};
-use crate::capacity::Consumed;
-use crate::error::Result;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::expression::{Expressions, Form};
 use crate::items::action::attributes;
-use crate::items::{Action, Request, TableName, Wanted, Write, Written, keys};
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::items as messages;
-use crate::names::Place;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::items::capacity::Consumed;
+use crate::items::{Action, Request, TableName, Wanted, Write, Written, keys, messages};
+use crate::protocol::caller::{Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
 use crate::value::StoredItem;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

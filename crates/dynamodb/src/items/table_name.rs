@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
-use crate::caller::{Access, Need};
-use crate::error::Result;
-use crate::json::Json;
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::validation::arn;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TableName {

@@ -8,24 +8,23 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::caller::{Access, Caller, Need};
-use crate::capacity::{Detail, Use, read_units};
-use crate::error::{Error, ErrorKind, Result};
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::idempotency::records::Token;
+use crate::items::capacity::{Detail, Use, read_units};
 use crate::items::get::fetch;
 use crate::items::single::Verb;
 use crate::items::usage::Usage;
-use crate::items::{Failure, Read, Request, Wanted, Write, keys};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::items::{Failure, Read, Request, Wanted, Write, keys, messages};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
-use crate::messages::items as messages;
 use crate::mutants::{Mutant, active};
-use crate::names::Place;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::retries::Token;
-use crate::schema::Table;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::{Error, ErrorKind, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
 use crate::value::{StoredItem, item_from_json, item_size};
 
 const VERBS: [(&str, Verb); 4] = [

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::capacity::{Consumed, Detail, Use};
 use crate::items::TableName;
-use crate::json::Json;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Scope, Table};
+use crate::items::capacity::{Consumed, Detail, Use};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::schema::{Scope, Table};
 use crate::value::Item;
 
 /// What a write is to report.

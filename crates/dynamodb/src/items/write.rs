@@ -3,19 +3,21 @@
 use torc_txn::Name;
 use torc_txn::limits::ITEM_BYTES;
 
-use crate::capacity::{Consumed, write_units};
-use crate::error::{Error, Result};
+use crate::indexes::queues;
+use crate::items::capacity::{Consumed, write_units};
 use crate::items::keys::{self, Source};
+use crate::items::messages;
 use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX};
-use crate::messages::{items as messages, jobs, values};
 use crate::mutants::{Mutant, active};
-use crate::pool::Pool;
-use crate::schema::{Index, Projected, Scope, Table};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::job_errors;
+use crate::storage::bucket::Pool;
+use crate::storage::names;
+use crate::storage::schema::{Index, Projected, Scope, Table};
+use crate::storage::work::{PASSED_BYTE_NS, VISIT_NS};
 use crate::streams::{self, Cause};
-use crate::sweep::queues;
-use crate::value::{Item, StoredItem};
-use crate::work::{PASSED_BYTE_NS, VISIT_NS};
-use crate::{names, ttl};
+use crate::ttl::records as ttl;
+use crate::value::{Item, StoredItem, messages as value_messages};
 
 /// More than the names and values of an item's keys.
 const KEYS_BYTES_MAX: usize = 4 << 10;
@@ -126,7 +128,7 @@ impl<'a> Change<'a> {
         if bytes > ITEM_BYTES_MAX {
             return Err(too_large(source));
         } else if new.is_some() && entries.iter().any(|(index, ..)| is_apart(pool, index)) && pool.tx.is_behind() {
-            return Err(jobs::indexes_behind());
+            return Err(job_errors::indexes_behind());
         }
         Ok(Self {
             table,
@@ -216,7 +218,7 @@ impl<'a> Change<'a> {
 
 fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, source: Source) -> Result<()> {
     if new.attributes.values().any(|value| value.levels() > NESTING_MAX) {
-        return Err(values::nested_too_deeply());
+        return Err(value_messages::nested_too_deeply());
     }
     // An item that a backfill has skipped can still be updated elsewhere.
     let is_touched = |index: &&Index| match old.filter(|_| source == Source::Update) {

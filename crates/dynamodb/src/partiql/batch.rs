@@ -7,21 +7,20 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::caller::{Caller, Need};
-use crate::capacity::{Consumed, Detail, read_units};
-use crate::error::{Error, ErrorKind, Result};
-use crate::items::{Failure, Read, TableName, Usage, Write, fetch, keys};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::items::capacity::{Consumed, Detail, read_units};
+use crate::items::{Failure, Read, TableName, Usage, Write, fetch, keys, messages as item_messages};
 use crate::limits::BATCH_WRITES_MAX;
-use crate::messages::{items, partiql as messages};
-use crate::names::Place;
-use crate::operations::Compiled;
 use crate::partiql::statement::{Statement, Verb, mode_of};
-use crate::partiql::{Request, grammar, item, select};
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::partiql::{Request, grammar, item, messages, select};
+use crate::protocol::caller::{Caller, Need};
+use crate::protocol::error::{Error, ErrorKind, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
 use crate::value::StoredItem;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -97,7 +96,7 @@ impl Batch {
     /// Fails, before anything is written, for what is wrong with them together.
     async fn members(&self, pool: &Pool) -> Result<Vec<Result<Member<'_>>>> {
         if self.statements.len() > BATCH_WRITES_MAX {
-            return Err(items::batch_too_long("BatchExecuteStatement"));
+            return Err(item_messages::batch_too_long("BatchExecuteStatement"));
         }
         let (mut members, mut are_reads, mut names) = (Vec::new(), BTreeSet::new(), Vec::new());
         for statement in &self.statements {
@@ -120,7 +119,7 @@ impl Batch {
             return Err(messages::mixed_batch());
         }
         if BTreeSet::from_iter(&names).len() < names.len() {
-            return Err(items::batch_repeats_key());
+            return Err(item_messages::batch_repeats_key());
         }
         Ok(members)
     }

@@ -1,11 +1,11 @@
 //! What a WHERE clause says of keys: its tests of them, multiplied out to an OR of ANDs. Every item that the clause
 //! holds for passes all tests of one *branch*. So only those need to be read, and the whole clause then filters them.
 
-use crate::error::Result;
-use crate::expression::{Condition, Operand, Term, Test};
+use crate::expression::{Condition, Operand, Term, Test, messages as expression_messages};
 use crate::limits::{OPERATORS_MAX, STATEMENT_BRANCHES_MAX};
-use crate::messages::{expressions, partiql as messages};
-use crate::schema::{KeyAttribute, Keys};
+use crate::partiql::messages;
+use crate::protocol::error::Result;
+use crate::storage::schema::{KeyAttribute, Keys};
 use crate::value::Value;
 
 /// A key compared with one constant, or with two for BETWEEN.
@@ -71,7 +71,7 @@ pub(super) fn of<'a>(condition: Option<&'a Condition>, keys: &'a Keys) -> Result
     };
     // A peer may send what no statement compiles to.
     if condition.terms.len() > OPERATORS_MAX {
-        return Err(expressions::too_many_operators(condition.terms.len()));
+        return Err(expression_messages::too_many_operators(condition.terms.len()));
     }
     let mut stack: Vec<Vec<Branch<'a>>> = Vec::new();
     for term in &condition.terms {

@@ -1,12 +1,11 @@
 //! A WHERE clause as a [`Condition`].
 
-use crate::error::{Error, Result};
-use crate::expression::{Condition, Operand, Term, Test};
-use crate::messages::values::Wording;
-use crate::messages::{expressions, partiql as messages};
-use crate::partiql::literals;
+use crate::expression::{Condition, Operand, Term, Test, messages as expression_messages};
 use crate::partiql::parser::{Kind, Node};
+use crate::partiql::{literals, messages};
+use crate::protocol::error::{Error, Result};
 use crate::value::Value;
+use crate::value::messages::Wording;
 
 /// The functions that are conditions, and how many operands they take.
 const FUNCTIONS: [(Test, usize); 5] = [
@@ -61,7 +60,7 @@ impl Builder {
                 let function = FUNCTIONS.into_iter().find(|(test, _)| test.name() == name);
                 let (test, count) = function.ok_or_else(|| messages::unknown_function(name, node.at))?;
                 if operands.len() != count {
-                    return Err(expressions::operand_count(name, operands.len()));
+                    return Err(expression_messages::operand_count(name, operands.len()));
                 }
                 (test, self.operands(operands)?)
             }
@@ -98,11 +97,11 @@ impl Builder {
                         kind: Kind::Path(path), ..
                     },
                 ] => Ok(Operand::Size(path.clone())),
-                [_] => Err(expressions::path_required(name)),
-                _ => Err(expressions::operand_count(name, operands.len())),
+                [_] => Err(expression_messages::path_required(name)),
+                _ => Err(expression_messages::operand_count(name, operands.len())),
             },
             Kind::Call(name, _) if FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
-                Err(expressions::misplaced_function(name))
+                Err(expression_messages::misplaced_function(name))
             }
             Kind::Call(name, _) => Err(messages::unknown_function(name, node.at)),
             Kind::Operation(operator, _) => Err(unsupported(operator)),

@@ -9,16 +9,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::arn::is_name;
-use crate::error::Result;
 use crate::expression::{Path, Step};
-use crate::json::Json;
-use crate::messages::partiql as messages;
 use crate::partiql::parser::{Kind, Node, Parser};
 use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
 use crate::partiql::tokens::{Position, Token};
-use crate::partiql::update::Change;
-use crate::partiql::{condition, literals, update};
+use crate::partiql::update::{self, Change};
+use crate::partiql::{condition, literals, messages};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::validation::arn::is_name;
 use crate::value::{StoredItem, Value};
 
 const NO_PATH: &str = "Expected identifier for simple path";

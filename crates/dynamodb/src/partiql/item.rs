@@ -1,16 +1,16 @@
 //! Statements on one item, as the reads and writes that the operations on items have.
 
-use crate::error::{Error, Result};
 use crate::expression::{Condition, Operand, Path, Projection, Term, Test, check_disjoint};
 use crate::items::{Action, Read, TableName, Write, Written, keys};
-use crate::messages::partiql as messages;
-use crate::names::Place;
-use crate::pages::source::Source;
 use crate::partiql::branches::{self, Branch};
-use crate::partiql::plan::{Plan, check_type};
+use crate::partiql::messages;
+use crate::partiql::select_plan::{Plan, check_type};
 use crate::partiql::statement::{Returning, Select, Statement, Verb};
-use crate::pool::Pool;
-use crate::schema::Table;
+use crate::protocol::error::{Error, Result};
+use crate::query_scan::source::Source;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
 use crate::value::{Item, StoredItem};
 
 /// What a WHERE clause says of the table's key.
@@ -129,7 +129,7 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
     (!modified.is_empty()).then(|| StoredItem::new(&modified))
 }
 
-/// For [`Task::place`](crate::job::Task::place).
+/// For [`Task::place`](crate::dispatch::job::Task::place).
 pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
     let place = async {
         let statement = statement?;
@@ -143,7 +143,7 @@ pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
     place.await.unwrap_or_default()
 }
 
-/// For [`Task::plan`](crate::job::Task::plan).
+/// For [`Task::plan`](crate::dispatch::job::Task::plan).
 pub(super) async fn plan(pool: &Pool, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
     pool.spend(statement.work_ns()).await;
     let table = pool.table(&statement.table).await.ok()?;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::error::Result;
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
-use crate::messages::values::Wording;
-use crate::messages::{partiql as messages, values};
+use crate::partiql::messages;
 use crate::partiql::parser::{Kind, Node};
+use crate::protocol::error::Result;
+use crate::value::messages::{self as value_messages, Wording};
 use crate::value::{Item, Number, Value};
 
 const ROOT: &str = "root";
@@ -39,7 +39,7 @@ fn value_at(node: &Node, place: &str, level: usize) -> Result<Value> {
         1
     };
     if level + levels - 1 > NESTING_MAX {
-        return Err(messages::under(&values::nested_too_deeply(), place));
+        return Err(messages::under(&value_messages::nested_too_deeply(), place));
     }
     Ok(match &node.kind {
         Kind::Value(value) => value.clone(),
@@ -71,10 +71,10 @@ fn members(nodes: &[Node], place_of: impl Fn(&str) -> String, level: usize) -> R
             return Err(messages::name_is_no_string(name.at));
         };
         if text.is_empty() {
-            return Err(values::empty_name());
+            return Err(value_messages::empty_name());
         }
         if text.len() > ATTRIBUTE_NAME_BYTES_MAX {
-            return Err(values::long_name());
+            return Err(value_messages::long_name());
         }
         if members
             .insert(text.clone(), value_at(node, &place_of(text), level)?)
@@ -107,7 +107,7 @@ fn set(members: Vec<Value>) -> Result<Value> {
         (0, count) if count == texts.len() => Ok(Value::Ns(numbers.into_iter().collect())),
         (count, _) => {
             let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-            Err(values::duplicates(
+            Err(value_messages::duplicates(
                 if count > 0 { "SS" } else { "NS" },
                 &texts,
                 Wording::Older,

@@ -12,21 +12,22 @@ mod condition;
 mod grammar;
 mod item;
 mod literals;
+mod messages;
+mod next_token;
 mod parser;
-mod plan;
 mod select;
+mod select_plan;
 mod single;
 mod statement;
-mod token;
 mod tokens;
 mod transaction;
 mod update;
 
 pub(crate) use tokens::Position;
 
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::operations::{Compile, Compiled};
+use crate::dispatch::job::{self, tasks};
+use crate::dispatch::operations::{Compile, Compiled};
+use crate::protocol::error::Result;
 
 pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
     ("ExecuteStatement", single::compile),

@@ -1,11 +1,11 @@
 //! The parser of expressions: conditions, paths, literals and calls. It takes any of them anywhere. Those who use a
 //! node say what is wrong with it, as DynamoDB does.
 
-use crate::error::{Error, Result};
-use crate::expression::{Path, Step};
+use crate::expression::{Path, Step, messages as expression_messages};
 use crate::limits::{OPERATORS_MAX, STATEMENT_NESTING_MAX};
-use crate::messages::{expressions, partiql as messages};
+use crate::partiql::messages;
 use crate::partiql::tokens::{Position, Token, tokenize};
+use crate::protocol::error::{Error, Result};
 use crate::value::Value;
 
 pub(super) struct Node {
@@ -201,7 +201,7 @@ impl<'a> Parser<'a> {
     fn counted(&mut self, operation: Kind) -> Result<Kind> {
         self.operators += 1;
         if self.operators > OPERATORS_MAX {
-            return Err(expressions::too_many_operators(self.operators));
+            return Err(expression_messages::too_many_operators(self.operators));
         }
         Ok(operation)
     }

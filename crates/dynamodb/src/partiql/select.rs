@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use crate::capacity::{Detail, read_units};
-use crate::error::Result;
 use crate::expression::Path;
-use crate::messages::partiql as messages;
-use crate::pages::reader::{Output, Page, Reader, Stop};
-use crate::pages::source::Source;
-use crate::pages::span::Span;
+use crate::items::capacity::{Detail, read_units};
 use crate::partiql::grammar::column_name;
-use crate::partiql::plan::Plan;
+use crate::partiql::messages;
+use crate::partiql::next_token::NextToken;
+use crate::partiql::select_plan::Plan;
 use crate::partiql::statement::{Select, Statement};
-use crate::partiql::token::NextToken;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
+use crate::query_scan::reader::{Output, Page, Reader, Stop};
+use crate::query_scan::source::Source;
+use crate::query_scan::span::Span;
+use crate::storage::bucket::Pool;
+use crate::storage::schema::Table;
 use crate::value::Item;
 
 /// What a request says beside its statement.

@@ -3,21 +3,20 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::caller::{Caller, Need};
-use crate::capacity::{Consumed, Detail};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::partiql as messages;
-use crate::names::Place;
-use crate::operations::Compiled;
-use crate::pages::limit_of;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::items::capacity::{Consumed, Detail};
+use crate::partiql::next_token::NextToken;
 use crate::partiql::select::{self, Paging};
 use crate::partiql::statement::{Statement, Verb, mode_of};
-use crate::partiql::token::NextToken;
-use crate::partiql::{Request, grammar, item};
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::partiql::{Request, grammar, item, messages};
+use crate::protocol::caller::{Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::query_scan::limit_of;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Single {

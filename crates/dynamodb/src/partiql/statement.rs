@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Need};
+use crate::dispatch::job::Mode;
 use crate::expression::{Condition, Path, Term, Test, Update};
-use crate::job::Mode;
 use crate::limits::{PARTITION_KEY_BYTES_MAX, STATEMENT_BRANCHES_MAX};
+use crate::protocol::caller::{Access, Need};
+use crate::storage::work::PASSED_BYTE_NS;
 use crate::value::{StoredItem, Value};
-use crate::work::PASSED_BYTE_NS;
 
 /// What a comparison of a key costs in each branch, beside its bytes.
 const COMPARISON_NS: usize = 256;

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::error::Result;
-use crate::messages::partiql as messages;
+use crate::partiql::messages;
+use crate::protocol::error::Result;
 
 /// Those of two characters first.
 const SYMBOLS: [&str; 26] = [

@@ -3,23 +3,22 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::caller::{Caller, Need};
-use crate::capacity::Detail;
-use crate::error::{ErrorKind, Result};
-use crate::items::{Failure, Read, Wanted, Write, transact};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::idempotency::records::Token;
+use crate::items::capacity::Detail;
+use crate::items::{Failure, Read, Wanted, Write, messages as item_messages, transact};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
-use crate::messages::{items, partiql as messages};
-use crate::names::Place;
-use crate::operations::Compiled;
-use crate::pages::source::Source;
 use crate::partiql::statement::{Statement, mode_of};
-use crate::partiql::{Request, grammar, item};
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::retries::Token;
-use crate::schema::Table;
+use crate::partiql::{Request, grammar, item, messages};
+use crate::protocol::caller::{Caller, Need};
+use crate::protocol::error::{ErrorKind, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::query_scan::source::Source;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Place;
+use crate::storage::schema::Table;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
@@ -44,7 +43,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     let (statements, detail) = (members.map(read).collect::<Result<Vec<_>>>()?, Detail::of(request));
     let bytes = statements.iter().map(Statement::value_bytes).sum();
     if bytes > TRANSACTION_BYTES_MAX {
-        return Err(items::transaction_too_large(bytes));
+        return Err(item_messages::transaction_too_large(bytes));
     }
     let token = Token::of(request, caller, &(&statements, detail));
     Request::Transaction(Transaction {
@@ -97,7 +96,7 @@ impl Transaction {
     /// A missing table cancels the transaction, but only if no statement is invalid.
     async fn operations(&self, pool: &Pool) -> Result<Operations> {
         if self.statements.len() > TRANSACTION_ITEMS_MAX {
-            return Err(items::batch_too_long("ExecuteTransaction"));
+            return Err(item_messages::batch_too_long("ExecuteTransaction"));
         }
         let (mut operations, mut failures, mut lacks_table) = (Operations::default(), Vec::new(), false);
         for (position, statement) in self.statements.iter().enumerate() {

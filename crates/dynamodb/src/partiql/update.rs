@@ -1,10 +1,9 @@
 //! The SET and REMOVE clauses of a statement as an [`Update`].
 
-use crate::error::Result;
-use crate::expression::{Action, Path, Piece, Update};
-use crate::messages::{expressions, partiql as messages};
-use crate::partiql::literals;
+use crate::expression::{Action, Path, Piece, Update, messages as expression_messages};
 use crate::partiql::parser::{Kind, Node};
+use crate::partiql::{literals, messages};
+use crate::protocol::error::Result;
 use crate::value::Value;
 
 /// A path with what is assigned to it; `None` if it is removed.
@@ -62,10 +61,10 @@ fn formula(node: &Node, constants: &mut Vec<Value>) -> Result<Vec<Piece>> {
         _ => return Err(messages::unknown_function(name, node.at)),
     };
     if operands.len() != 2 {
-        return Err(expressions::operand_count(name, operands.len()));
+        return Err(expression_messages::operand_count(name, operands.len()));
     }
     if operator == Piece::IfNotExists && !matches!(operands[0].kind, Kind::Path(_)) {
-        return Err(expressions::path_required(name));
+        return Err(expression_messages::path_required(name));
     }
     let mut pieces = Vec::new();
     for operand in operands {
@@ -73,7 +72,10 @@ fn formula(node: &Node, constants: &mut Vec<Value>) -> Result<Vec<Piece>> {
         if let Some(Piece::Constant(position)) = pieces.last()
             && wanted.is_some_and(|wanted| wanted != constants[*position].type_name())
         {
-            return Err(expressions::operand_type(name, constants[*position].type_name()));
+            return Err(expression_messages::operand_type(
+                name,
+                constants[*position].type_name(),
+            ));
         }
     }
     pieces.push(operator);

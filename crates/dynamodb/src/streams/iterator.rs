@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Result;
-use crate::messages::streams as messages;
+use crate::protocol::error::Result;
 use crate::streams::shards::Shard;
-use crate::streams::{Stream, StreamId};
+use crate::streams::{Stream, StreamId, messages};
 
 /// How long an iterator holds, in milliseconds.
 pub(super) const VALID_MS: u64 = 15 * 60_000;

@@ -8,28 +8,29 @@
 
 mod describe;
 mod iterator;
+mod messages;
 mod read;
 mod record;
 mod shards;
+
+pub(crate) use record::{Cause, append};
 
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::{TOPIC_KEPT_MS, Topic};
 use torc_txn::{Name, Walk};
 
-pub(crate) use record::{Cause, append};
-
-use crate::arn;
-use crate::caller::{Access, Need};
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::json::Json;
-use crate::messages::jobs::damaged;
-use crate::messages::streams as messages;
-use crate::names::{self, Place};
-use crate::operations::{Compile, Compiled};
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Keys, Table};
+use crate::dispatch::job::{self, tasks};
+use crate::dispatch::operations::{Compile, Compiled};
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Place};
+use crate::storage::schema::{Keys, Table};
+use crate::streams::messages;
+use crate::validation::arn;
 
 pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
     ("ListStreams", describe::list),

@@ -5,18 +5,17 @@ use torc_txn::feed::{Position, Topic};
 use torc_txn::groups::Plan;
 use torc_txn::slots::SLOTS;
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::jobs::damaged;
-use crate::messages::streams as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
 use crate::streams::iterator::{ShardIterator, VALID_MS};
 use crate::streams::shards::{self, Shard};
-use crate::streams::{Request, Stream, StreamId, record};
+use crate::streams::{Request, Stream, StreamId, messages, record};
 
 const RECORDS_MAX: u32 = 1_000;
 

@@ -8,11 +8,11 @@ use torc_txn::Name;
 use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::feed::{Record, Topic};
 
-use crate::caller::fingerprint;
-use crate::names::Slot;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::caller::fingerprint;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Slot;
+use crate::storage::schema::Table;
 use crate::streams::shards::Shard;
 use crate::streams::{Stream, View};
 use crate::value::{Item, StoredItem};

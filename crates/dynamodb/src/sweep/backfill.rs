@@ -5,14 +5,15 @@
 
 use torc_txn::Name;
 
+use crate::indexes::queues;
 use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number, Slot};
-use crate::pool::Pool;
-use crate::schema::Scope;
-use crate::sweep::chores::Outcome;
-use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, queues, table_of};
-use crate::ttl;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Number, Slot};
+use crate::storage::schema::Scope;
+use crate::sweep::tasks::Outcome;
+use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::ttl::records as ttl;
 use crate::value::{Item, StoredItem};
 
 /// A backfill waits while so many of its entries are queued.

@@ -4,11 +4,11 @@ use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::STAMP;
 
-use crate::names::{self, Number};
-use crate::pool::Pool;
-use crate::sweep::chores::{Outcome, Progress};
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Number};
+use crate::sweep::tasks::{Outcome, Progress};
 use crate::sweep::{TURN_BYTES, page};
-use crate::ttl;
+use crate::ttl::records as ttl;
 use crate::value::StoredItem;
 
 pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) -> Outcome {

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_txn::Name;
 
-use crate::counts::Counts;
-use crate::names::{self, Number, Slot};
-use crate::pool::Pool;
+use crate::storage::bucket::Pool;
+use crate::storage::counts::Counts;
+use crate::storage::names::{self, Number, Slot};
 use crate::sweep::{TURN_ITEMS, peek, table_of};
 
 /// More are left where they are.

@@ -6,13 +6,12 @@
 //! worked on is put off for a while: what aborts every time must not hold up the rest.
 
 mod backfill;
-pub(crate) mod chores;
 mod clear;
+mod completion;
 mod counts;
-pub(crate) mod expiries;
-pub(crate) mod queues;
+pub(crate) mod expiry;
 mod repair;
-mod shares;
+pub(crate) mod tasks;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -21,22 +20,24 @@ use bytes::Bytes;
 use torc_txn::feed::Write;
 use torc_txn::{Name, Page, Range, Walk};
 
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{self, Call, tasks};
-use crate::messages::jobs::damaged;
+use crate::dispatch::job::{self, Call, tasks};
+use crate::idempotency::records as retries;
+use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number, POOL, Slot};
-use crate::pool::Pool;
-use crate::schema::Table;
-use crate::{retries, ttl};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::storage::bucket::Pool;
+use crate::storage::counts::Counts;
+use crate::storage::names::{self, Number, POOL, Slot};
+use crate::storage::schema::Table;
+use crate::ttl::records as ttl;
 
 /// A turn ends once it has read this much. It writes little more.
-const TURN_BYTES: usize = 1 << 20;
+pub(crate) const TURN_BYTES: usize = 1 << 20;
 /// Items in a turn. Each costs a read, and clients wait meanwhile.
 const TURN_ITEMS: u32 = 128;
 /// Work that was aborted is tried again after this.
-const RETRY_MS: u64 = 500;
+pub(crate) const RETRY_MS: u64 = 500;
 /// Far longer than it takes until a damaged record is repaired from another node, if one has it.
 const REPAIR_MS: u64 = 60_000;
 
@@ -46,7 +47,7 @@ tasks! {
     /// What the sweep of one group can't do alone.
     Request {
         Deliver(queues::Delivery),
-        Report(shares::Report),
+        Report(completion::Report),
     }
 }
 
@@ -67,8 +68,8 @@ pub(crate) async fn piece(pool: &Pool) -> bool {
     let mut is_more = false;
     for turn in first..first + TURNS {
         is_more |= match turn % TURNS {
-            0 => expiries::turn(pool).await,
-            1 => chores::turn(pool).await,
+            0 => expiry::turn(pool).await,
+            1 => tasks::turn(pool).await,
             2 => retries::sweep(pool).await,
             3 => queues::turn(pool).await,
             _ => counts::turn(pool).await,
@@ -92,9 +93,9 @@ pub(crate) fn on_writes(pool: &Pool, writes: &[Write], are_adopted: bool) -> boo
             (names::SCHEMAS, Some(record)) if is_of_pool => queues::on_schema(pool, name, record),
             _ if !(is_of_pool && are_adopted) || active(Mutant::AdoptedUnheard) => {}
             (names::EXPIRIES, Some(_)) => {
-                expiries::on_record(pool, Slot::of(name), ttl::split(name).map_or(0, |it| it.0))
+                expiry::on_record(pool, Slot::of(name), ttl::split(name).map_or(0, |it| it.0))
             }
-            (names::CHORES, Some(_)) => chores::on_record(pool, name),
+            (names::CHORES, Some(_)) => tasks::on_record(pool, name),
             (names::REPLIES, Some(_)) => retries::on_record(pool),
             _ => {}
         }
@@ -103,17 +104,19 @@ pub(crate) fn on_writes(pool: &Pool, writes: &[Write], are_adopted: bool) -> boo
 }
 
 /// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
-async fn peek(pool: &Pool, name: &Name) -> Option<Bytes> {
+pub(crate) async fn peek(pool: &Pool, name: &Name) -> Option<Bytes> {
     let mut walk = Walk::new(name.clone(), names::after(name), 1);
     walk.next(&pool.tx).await.map(|(_, record)| record)
 }
 
 /// The table that a number belongs or belonged to, or a later one of its name. An error means damage.
-async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
+pub(crate) async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
     let Some(owner) = peek(pool, &names::owner(number)).await else {
         return Ok(None);
     };
-    let name = str::from_utf8(&owner).ok().filter(|name| crate::arn::is_name(name));
+    let name = str::from_utf8(&owner)
+        .ok()
+        .filter(|name| crate::validation::arn::is_name(name));
     let name = name.ok_or_else(damaged)?;
     let record = peek(pool, &names::schema(name)).await;
     record.map(|record| pool.decode_schema(name, &record)).transpose()
@@ -128,6 +131,6 @@ async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
 }
 
 /// One page, which may be short or empty before the range ends: the store skips only so many tombstones.
-async fn page(pool: &Pool, start: Name, end: Name, records_max: u32) -> Page {
+pub(crate) async fn page(pool: &Pool, start: Name, end: Name, records_max: u32) -> Page {
     pool.tx.scan(Range::forwards(start, end, records_max)).await
 }

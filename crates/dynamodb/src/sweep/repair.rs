@@ -6,14 +6,15 @@ use torc_txn::feed::Topic;
 use torc_txn::names::STAMP;
 use torc_txn::{Name, Walk};
 
+use crate::indexes::queues;
 use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number, POOL, Place};
-use crate::pool::Pool;
-use crate::schema::Table;
-use crate::sweep::chores::{Outcome, Progress};
-use crate::sweep::{backfill, clear, page, peek, queues, table_of};
-use crate::ttl;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Number, POOL, Place};
+use crate::storage::schema::Table;
+use crate::sweep::tasks::{Outcome, Progress};
+use crate::sweep::{backfill, clear, page, peek, table_of};
+use crate::ttl::records as ttl;
 
 pub(super) async fn page_of(pool: &Pool, from: &[u8], skips_damage: bool) -> Outcome {
     let start = names::bounds(&names::space(POOL, names::SHARES)).0;

@@ -4,17 +4,16 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Keys, Scope, Table};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::counts::Counts;
+use crate::storage::schema::{Keys, Scope, Table};
 use crate::streams::{self, View};
 use crate::tables::definition::{Definitions, NewIndex, check_schema};
 use crate::tables::describe::Description;
@@ -22,7 +21,7 @@ use crate::tables::policy::{self, Policy};
 use crate::tables::settings::{Options, Settings};
 use crate::tables::tags::Tags;
 use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, need, numbers, table_name};
+use crate::tables::{Request, messages, need, numbers, table_name};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CreateTable {

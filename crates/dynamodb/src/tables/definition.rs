@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
-use crate::error::Result;
-use crate::json::Json;
 use crate::limits::{
     GLOBAL_INDEXES_MAX, KEY_ATTRIBUTES_MAX, KEY_NAME_CHARS_MAX, LOCAL_INDEXES_MAX, PROJECTED_ATTRIBUTES_MAX,
 };
-use crate::messages::tables as messages;
-use crate::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::storage::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
+use crate::tables::messages;
 use crate::tables::throughput::Asked;
+use crate::validation::arn;
 use crate::value::Scalar;
 
 /// `AttributeDefinitions`, in the order of the request.

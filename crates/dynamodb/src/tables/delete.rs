@@ -5,21 +5,20 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::tables as messages;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::mutants::{Mutant, active};
-use crate::names::Number;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Number;
+use crate::storage::schema::Table;
 use crate::streams;
 use crate::tables::describe::Description;
 use crate::tables::settings::Settings;
-use crate::tables::{Request, existing, need, numbers, table_name};
+use crate::tables::{Request, existing, messages, need, numbers, table_name};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DeleteTable {

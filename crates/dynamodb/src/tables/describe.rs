@@ -2,19 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
-use crate::caller::{Access, Caller, Need};
-use crate::counts::{Count, Counts};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::{Plain, Reply};
-use crate::schema::{Index, Keys, Projected, Scope, Table};
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::{Plain, Reply};
+use crate::storage::bucket::Pool;
+use crate::storage::counts::{Count, Counts};
+use crate::storage::schema::{Index, Keys, Projected, Scope, Table};
 use crate::tables::settings::Settings;
-use crate::tables::{Request, inert, need, policy, table_name};
+use crate::tables::{Request, messages, need, policy, stubs, table_name};
+use crate::validation::arn;
 use crate::value::Scalar;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -90,7 +89,7 @@ impl Task for Describe {
             }
             Aspect::Tags { .. } => settings.tags.describe(),
             Aspect::Policy { arn } => policy::describe(settings.policy.as_ref(), arn)?,
-            Aspect::Backups => inert::describe_backups(settings.recovery, pool.tx.moment().wall_ms),
+            Aspect::Backups => stubs::describe_backups(settings.recovery, pool.tx.moment().wall_ms),
             Aspect::Insights { index: Some(index) } if table.index(index).is_none() => {
                 return Err(messages::no_index(&table.name, index));
             }

@@ -5,16 +5,16 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
 use torc_txn::names::end_of;
 
-use crate::caller::{Caller, Need, TableNames};
-use crate::error::Result;
-use crate::job::{self, Call, Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{self, Call, Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::limits::TABLE_NAME_BYTES_MAX;
-use crate::messages::jobs::damaged;
-use crate::names;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::protocol::caller::{Caller, Need, TableNames};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names;
 use crate::tables::Request;
 
 const PAGE_TABLES_MAX: usize = 100;

@@ -5,12 +5,13 @@ mod create;
 mod definition;
 mod delete;
 mod describe;
-mod inert;
 mod list;
+mod messages;
 pub(crate) mod numbers;
 mod policy;
 mod restore;
 mod settings;
+mod stubs;
 mod tags;
 mod throughput;
 mod time_to_live;
@@ -20,15 +21,15 @@ pub(crate) use describe::{date, key_schema};
 pub use list::inventory;
 pub use restore::{Restore, RestoreStep, Schemas};
 
-use crate::arn;
-use crate::caller::{Access, Need};
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::json::Json;
-use crate::messages::tables as messages;
-use crate::operations::{Compile, Compiled};
-use crate::pool::Pool;
-use crate::schema::Table;
+use crate::dispatch::job::{self, tasks};
+use crate::dispatch::operations::{Compile, Compiled};
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::storage::bucket::Pool;
+use crate::storage::schema::Table;
+use crate::tables::messages;
+use crate::validation::arn;
 
 pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
     ("CreateTable", create::compile),
@@ -44,20 +45,20 @@ pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
     ("GetResourcePolicy", policy::get),
     ("PutResourcePolicy", policy::put),
     ("DeleteResourcePolicy", policy::delete),
-    ("DescribeEndpoints", inert::endpoints),
-    ("DescribeLimits", inert::limits),
-    ("UpdateContinuousBackups", inert::update_backups),
+    ("DescribeEndpoints", stubs::endpoints),
+    ("DescribeLimits", stubs::limits),
+    ("UpdateContinuousBackups", stubs::update_backups),
     ("DescribeContinuousBackups", describe::backups),
     ("DescribeContributorInsights", describe::insights),
     ("DescribeKinesisStreamingDestination", describe::kinesis),
-    ("ListBackups", |_, _| inert::empty("BackupSummaries")),
-    ("ListBulkOperations", |_, _| inert::empty("BulkOperationsSummaryList")),
+    ("ListBackups", |_, _| stubs::empty("BackupSummaries")),
+    ("ListBulkOperations", |_, _| stubs::empty("BulkOperationsSummaryList")),
     ("ListContributorInsights", |_, _| {
-        inert::empty("ContributorInsightsSummaries")
+        stubs::empty("ContributorInsightsSummaries")
     }),
-    ("ListExports", |_, _| inert::empty("ExportSummaries")),
-    ("ListGlobalTables", |_, _| inert::empty("GlobalTables")),
-    ("ListImports", |_, _| inert::empty("ImportSummaryList")),
+    ("ListExports", |_, _| stubs::empty("ExportSummaries")),
+    ("ListGlobalTables", |_, _| stubs::empty("GlobalTables")),
+    ("ListImports", |_, _| stubs::empty("ImportSummaryList")),
 ];
 
 tasks! {
@@ -71,7 +72,7 @@ tasks! {
         TimeToLive(time_to_live::UpdateTimeToLive),
         Tags(tags::UpdateTags),
         Policy(policy::UpdatePolicy),
-        Backups(inert::UpdateBackups),
+        Backups(stubs::UpdateBackups),
         CreateWithStream(create::CreateWithStream),
         UpdateWithStream(update::UpdateWithStream),
         Restore(restore::Restore),

@@ -5,15 +5,15 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
 
-use crate::caller::fingerprint;
-use crate::error::Result;
 use crate::limits::TABLES_MAX;
-use crate::messages::jobs::damaged;
-use crate::messages::tables as messages;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number};
-use crate::pool::Pool;
-use crate::sweep::chores;
+use crate::protocol::caller::fingerprint;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Number};
+use crate::sweep::tasks;
+use crate::tables::messages;
 
 const FIRST: u16 = Number::OF_TABLES.start;
 const END: u16 = Number::OF_TABLES.end;
@@ -87,7 +87,7 @@ pub(super) async fn give_up(pool: &Pool, number: Number, ttl_attributes: Vec<Str
     let mut census = Census::read(pool).await?;
     census.live = census.live.saturating_sub(1);
     census.write(pool);
-    chores::clear(pool, number, ttl_attributes);
+    tasks::clear(pool, number, ttl_attributes);
     Ok(())
 }
 
@@ -97,7 +97,7 @@ pub(super) async fn is_staged(pool: &Pool, number: Number) -> Result<bool> {
         return Ok(false);
     };
     let table = pool.find(&String::from_utf8_lossy(&owner)).await?;
-    Ok(!table.is_some_and(|table| table.uses(number)) && !chores::is_clearing(pool, number).await)
+    Ok(!table.is_some_and(|table| table.uses(number)) && !tasks::is_clearing(pool, number).await)
 }
 
 /// The number has no records any more.

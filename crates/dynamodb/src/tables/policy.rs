@@ -3,18 +3,17 @@
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::limits::POLICY_BYTES_MAX;
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
 use crate::tables::describe::{Aspect, Describe};
 use crate::tables::settings::Settings;
-use crate::tables::{Request, Resource, existing, need};
+use crate::tables::{Request, Resource, existing, messages, need};
 
 /// The revision that a table without a policy is expected to have.
 const NO_POLICY: &str = "NO_POLICY";

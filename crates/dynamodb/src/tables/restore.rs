@@ -17,21 +17,21 @@ use torc_txn::feed::writes_in;
 use torc_txn::groups::Plan;
 use torc_txn::{Job, Name, Walk};
 
-use crate::caller::Need;
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{self, Call, Mode, Task};
-use crate::messages::jobs::damaged;
-use crate::messages::tables as messages;
-use crate::names::{self, Number, Place, Slot};
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Scope, Table};
-use crate::sweep::chores;
+use crate::dispatch::job::{self, Call, Mode, Task};
+use crate::protocol::caller::Need;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::counts::Counts;
+use crate::storage::names::{self, Number, Place, Slot};
+use crate::storage::schema::{Scope, Table};
+use crate::streams;
+use crate::sweep::tasks;
 use crate::tables::definition::check_schema;
 use crate::tables::settings::Settings;
-use crate::tables::{Request, delete, numbers};
-use crate::{arn, streams};
+use crate::tables::{Request, delete, messages, numbers};
+use crate::validation::arn;
 
 /// The schemas among a pool's records, by the names of their tables.
 #[derive(Clone, Debug, Default)]
@@ -248,12 +248,12 @@ async fn install(pool: &Pool) -> Result<()> {
         // Chores and expiry records belong to the pool, and have not come along.
         for at in 0..table.indexes.len() {
             if let (Scope::Global(number), true) = (table.indexes[at].scope, table.indexes[at].is_backfilling) {
-                table.indexes[at].is_backfilling = chores::backfill_index(pool, &table, number).await;
+                table.indexes[at].is_backfilling = tasks::backfill_index(pool, &table, number).await;
             }
         }
         table.former_ttls.clear();
         if table.ttl.is_some() {
-            chores::backfill_expiries(pool, &mut table).await;
+            tasks::backfill_expiries(pool, &mut table).await;
         }
         if let Some(stream) = table.stream.take().filter(|stream| stream.topic.is_some()) {
             let region = Settings::read(pool, &table).await?.region;

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
-use crate::caller::Caller;
-use crate::error::Result;
-use crate::json::Json;
-use crate::messages::jobs::damaged;
-use crate::messages::tables as messages;
-use crate::names;
-use crate::pool::Pool;
-use crate::schema::Table;
-use crate::tables::inert::Recovery;
+use crate::protocol::caller::Caller;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::json::Json;
+use crate::storage::bucket::Pool;
+use crate::storage::names;
+use crate::storage::schema::Table;
+use crate::tables::messages;
 use crate::tables::policy::Policy;
+use crate::tables::stubs::Recovery;
 use crate::tables::tags::Tags;
 use crate::tables::throughput::{Billing, Throughput};
+use crate::validation::arn;
 
 /// Enough for the longest tags and policy, however JSON escapes them.
 const RECORD_BYTES_MAX: usize = 256 << 10;

@@ -2,18 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::limits::{TAGS_BYTES_MAX, TAGS_MAX};
-use crate::messages::{jobs, tables as messages};
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
 use crate::tables::describe::{Aspect, Describe};
 use crate::tables::settings::Settings;
-use crate::tables::{Request, Resource, need};
+use crate::tables::{Request, Resource, messages, need};
 
 /// Keys and values, in the order in which the keys came.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ impl Task for UpdateTags {
         let table = pool.find(&self.resource.table).await?;
         let table = table.ok_or_else(|| match self.change {
             Change::Add(_) => messages::no_resource(&self.resource.arn),
-            Change::Remove(_) => jobs::no_table(),
+            Change::Remove(_) => job_errors::no_table(),
         })?;
         let mut settings = Settings::read(pool, &table).await?;
         match &self.change {

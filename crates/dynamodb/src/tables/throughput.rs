@@ -3,11 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Result;
-use crate::json::Json;
-use crate::messages::tables as messages;
-use crate::reply::{Plain, Reply};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::{Plain, Reply};
 use crate::tables::describe::date;
+use crate::tables::messages;
 
 const SIDES: [&str; 2] = ["Read", "Write"];
 const UNITS_MAX: i64 = 1_000_000_000_000;

@@ -2,17 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::sweep::chores;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::sweep::tasks;
 use crate::tables::definition::is_attribute_name;
-use crate::tables::{Request, existing, need, table_name};
+use crate::tables::{Request, existing, messages, need, table_name};
 
 /// Every write looks for each of them in the old item.
 const FORMER_TTLS_MAX: usize = 8;
@@ -55,7 +54,7 @@ impl Task for UpdateTimeToLive {
             (None, true) => table.ttl = Some(self.attribute.clone()),
             (Some(current), false) => table.former_ttls.push(current),
         }
-        chores::backfill_expiries(pool, &mut table).await;
+        tasks::backfill_expiries(pool, &mut table).await;
         pool.put_schema(&table);
         let asked = Reply::new().with("AttributeName", &self.attribute);
         Ok(Reply::new().with("TimeToLiveSpecification", asked.with("Enabled", self.is_enabled)))

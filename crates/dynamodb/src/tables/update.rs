@@ -3,24 +3,23 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::{Error, Result};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::dispatch::job::{Mode, Task};
+use crate::dispatch::operations::Compiled;
 use crate::limits::GLOBAL_INDEXES_MAX;
-use crate::messages::tables as messages;
-use crate::names::Slot;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Index, Scope, Table};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Slot;
+use crate::storage::schema::{Index, Scope, Table};
 use crate::streams::{self, View};
-use crate::sweep::chores;
+use crate::sweep::tasks;
 use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
 use crate::tables::describe::Description;
 use crate::tables::settings::{Options, Settings};
 use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, existing, need, numbers, table_name};
+use crate::tables::{Request, existing, messages, need, numbers, table_name};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTable {
@@ -264,7 +263,7 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     settings.index_throughputs.insert(name.clone(), throughput);
     pool.check_space()?;
     let number = numbers::take(pool, &table.name).await?;
-    let is_backfilling = chores::backfill_index(pool, table, number).await;
+    let is_backfilling = tasks::backfill_index(pool, table, number).await;
     table.indexes.push(Index {
         is_backfilling,
         ..index.in_scope(Scope::Global(number))
@@ -279,7 +278,7 @@ async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, n
     settings.index_throughputs.remove(name);
     let mut counts = pool.take_counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
-    pool.put_counts(crate::names::counts(table.number, Slot(0)), &counts);
+    pool.put_counts(crate::storage::names::counts(table.number, Slot(0)), &counts);
     numbers::give_up(pool, number, Vec::new()).await
 }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::error::{Error, Result};
-use crate::json::Json;
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
-use crate::messages::model::not_base64;
-use crate::messages::values::{self as messages, Wording};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::json::Json;
+use crate::validation::messages::not_base64;
+use crate::value::messages::{self, Wording};
 use crate::value::{Item, Number, Set, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];

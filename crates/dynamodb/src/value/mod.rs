@@ -1,6 +1,7 @@
 //! Attribute values and items. Two values are equal if DynamoDB takes them for equal: 1.0 is 1, and sets have no order.
 
 mod from_json;
+pub(crate) mod messages;
 mod number;
 mod sorted;
 mod stored;

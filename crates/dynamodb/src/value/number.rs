@@ -4,8 +4,8 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use crate::error::Result;
-use crate::messages::values as messages;
+use crate::protocol::error::Result;
+use crate::value::messages;
 
 const DIGITS_MAX: u32 = 38;
 /// The powers of ten that the first digit may have.

@@ -14,9 +14,9 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use torc_txn::codec::{Reader, put_bytes, put_number};
 
-use crate::error::Result;
 use crate::limits::NESTING_MAX;
-use crate::messages::jobs::damaged;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
 use crate::value::{Item, Number, Set, Value};
 
 pub(super) const S: u8 = b'S';
@@ -57,7 +57,7 @@ impl StoredItem {
         Reader::new(&self.0).number().map_or(0, |size| size as u32 as usize)
     }
 
-    /// A job calls [`Pool::decode`](crate::pool::Pool::decode), which counts the work.
+    /// A job calls [`Pool::decode`](crate::storage::bucket::Pool::decode), which counts the work.
     pub(crate) fn decode(&self) -> Result<Item> {
         self.read(|from| members(from, 1))
     }

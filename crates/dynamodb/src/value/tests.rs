@@ -8,10 +8,10 @@ use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use serde_json::json;
 
-use super::{Item, Number, StoredItem, Value, item_from_json_in, item_size, write_item};
-use crate::error::Result;
-use crate::json::Json;
-use crate::messages::values::{self as messages, Wording};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::value::messages::{self, Wording};
+use crate::value::{Item, Number, StoredItem, Value, item_from_json_in, item_size, write_item};
 
 fn read_in(json: &[u8], wording: Wording) -> Result<Item> {
     item_from_json_in(&Json::parse(json)?.json, wording)

@@ -1,0 +1,69 @@
+//! DynamoDB as a language of jobs. A job is one request.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::feed::Write;
+use torc_txn::groups::Plan;
+use torc_txn::{Job, Language, LanguageId, Name, Tx};
+
+use crate::dispatch::job::{Envelope, Task};
+use crate::protocol::reply::Outcome;
+use crate::storage::bucket::Pool;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DynamoDb;
+
+impl Language for DynamoDb {
+    const ID: LanguageId = LanguageId(1);
+    const PLANS: bool = true;
+
+    /// A job declares no key, and `run` refuses a malformed one. So none is decoded twice.
+    fn check(&self, job: Job) -> Option<Job> {
+        Some(job)
+    }
+
+    async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Plan {
+        let (pool, mut plan) = (Pool::new(tx), Plan::default());
+        if let Some(Envelope { attempt, request }) = Envelope::of(job) {
+            request.plan(&pool, &mut plan).await;
+            if let Some(attempt) = attempt {
+                plan.read(crate::idempotency::records::name_of(&pool, &request, attempt).await);
+            }
+        }
+        plan
+    }
+
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        crate::sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
+    }
+
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        crate::sweep::tasks::on_rescue(shared, id);
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
+        let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
+        let pool = Pool::new(tx);
+        let (status, body) = match attempt.filter(|_| job.may_write()) {
+            Some(attempt) => crate::idempotency::records::once(&pool, &request, attempt).await,
+            None => match pool.tx.operation(request.run(&pool)).await {
+                Ok(reply) => (200, reply),
+                Err(error) => (error.kind.status(), error.body()),
+            },
+        };
+        pool.tx.reply(|out, _| {
+            body.write_outcome(status, out);
+            true
+        })
+    }
+
+    fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
+        replies.extend_from_slice(&Outcome::from(&Err(error.into())).0);
+    }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
+        crate::sweep::piece(&Pool::new(tx)).await
+    }
+}

@@ -1,0 +1,37 @@
+//! The whole way of a request, on a pool in memory: for tests, fuzzing and the checks of an import.
+
+use torc_txn::{Ending, Languages, Memory};
+
+use crate::dispatch::language::DynamoDb;
+use crate::dispatch::operations::{Operation, Plan};
+use crate::protocol::caller::Caller;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Response;
+
+#[derive(Debug)]
+pub struct InMemory(pub Memory);
+
+impl Default for InMemory {
+    fn default() -> Self {
+        Self(Memory::new(Languages::default().with(DynamoDb)))
+    }
+}
+
+impl InMemory {
+    /// Answers the operation that an `X-Amz-Target` names.
+    pub fn request(&mut self, target: &str, body: &[u8], caller: &Caller<'_>) -> Response {
+        self.serve(target, body, caller).unwrap_or_else(Response::from)
+    }
+
+    fn serve(&mut self, target: &str, body: &[u8], caller: &Caller<'_>) -> Result<Response> {
+        let operation = Operation::of_target(target)?;
+        let call = match operation.plan(body, caller)? {
+            Plan::Answer(response) => return Ok(response),
+            Plan::Call(call) => call,
+        };
+        match self.0.call(&call.job).ending {
+            Ending::Answered(replies) => Ok(operation.respond(&replies)),
+            other => panic!("a request ends with a reply, not with {other:?}"),
+        }
+    }
+}

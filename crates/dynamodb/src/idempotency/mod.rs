@@ -1,0 +1,3 @@
+//! Makes a write that is sent again apply only once, by storing its reply.
+
+pub(crate) mod records;

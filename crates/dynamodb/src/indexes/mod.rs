@@ -1,0 +1,3 @@
+//! Keeps secondary indexes in step with their tables. `sweep::backfill` fills a new index.
+
+pub(crate) mod queues;

@@ -1,0 +1,355 @@
+//! Keeps global indexes up to date in a split pool. A write that can't reach an entry's slot queues the entry's name in
+//! the item's slot. A *delivery* locks both, and makes the entry what the item then calls for. So deliveries need no
+//! order, can be repeated, and a split moves the queue with the items. A [repair](super::repair) also queues in the
+//! entry's slot, and the two slots then change places in the name.
+//!
+//! ```text
+//! index | 'Q', or 'P' for a backfill | the item's slot, as a place | the entry's slot (2) | id (16)      both names
+//! ```
+
+use std::cell::RefCell;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+use torc_txn::groups::Plan;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::{end_of, is_name};
+
+use crate::dispatch::job::{Mode, Task};
+use crate::items::write::entry;
+use crate::mutants::{Mutant, active};
+use crate::protocol::caller::{Need, fingerprint};
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, BACKFILL_QUEUE, Number, Slot, WRITE_QUEUE};
+use crate::storage::schema::{Scope, Table};
+use crate::sweep::{RETRY_MS, Request, TURN_BYTES, page, peek, table_of};
+use crate::value::StoredItem;
+
+/// A delivery locks two slots for each.
+const DELIVERY_ENTRIES: usize = 256;
+/// With more than so many in a group's queues, it refuses writes that would add to them.
+const QUEUED_MAX: usize = 100_000;
+/// The longest wait for a delivery before the next is asked for, in milliseconds.
+const PAUSE_MS_MAX: u64 = 2_000;
+
+/// Brings entries in line with their items.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Delivery(Vec<Queued>);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Queued {
+    table: String,
+    name: Name,
+    item: Name,
+    entry: Name,
+}
+
+/// What a leader knows of its group's queues.
+#[derive(Default)]
+struct Queues {
+    /// Each with the slot of its entry, so that a delivery goes to few groups.
+    names: BTreeSet<(Slot, Name)>,
+    /// How many of those each index's backfill has queued.
+    of_backfills: BTreeMap<Number, usize>,
+    /// Where the next delivery begins.
+    from: Option<(Slot, Name)>,
+    /// A delivery is under way, unless it has taken until then.
+    busy_until_ms: u64,
+    /// How long the last delivery was given.
+    pause_ms: u64,
+    /// The indexes whose queues may have more, and where the search goes on.
+    unsearched: BTreeMap<Number, Name>,
+    /// Where a new leader's search for indexes goes on; empty at first.
+    schemas_from: Name,
+    knows_indexes: bool,
+    search_due_ms: u64,
+}
+
+/// Gives an entry of this item's a new value, or deletes it: at once if the job can, and else through a queue.
+pub(crate) async fn set_or_queue(
+    pool: &Pool,
+    table: &Table,
+    item: &Name,
+    (name, entry): (Name, Option<StoredItem>),
+    queue: u8,
+) {
+    let (index, slot) = (Number::of(&name).expect("it is an entry's"), Slot::of(&name));
+    if pool.tx.can_reach(slot.0) {
+        return set(pool, table, index, name, entry).await;
+    }
+    enqueue(pool, item, &name, queue, (Slot::of(item), slot));
+}
+
+/// For a group that has an entry, and can't see whether its item still calls for it.
+pub(super) fn queue_at_entry(pool: &Pool, item: &Name, entry: &Name) {
+    enqueue(pool, item, entry, BACKFILL_QUEUE, (Slot::of(entry), Slot::of(item)));
+}
+
+fn enqueue(pool: &Pool, item: &Name, entry: &Name, queue: u8, (own, other): (Slot, Slot)) {
+    let index = Number::of(entry).expect("it is an entry's");
+    // A restore gives the table and the index other numbers.
+    let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
+    let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
+    pool.tx.put(names::at(index, queue, own.place(), &rest), record.into());
+}
+
+async fn set(pool: &Pool, table: &Table, index: Number, name: Name, new: Option<StoredItem>) {
+    let old = pool.tx.get(&name).await.map(StoredItem);
+    let [old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(StoredItem::size));
+    if old_size != new_size {
+        let (name, mut counts) = pool.counts_near(table.number, &name).await;
+        counts.replace(Some(Scope::Global(index)), old_size, new_size);
+        pool.put_counts(name, &counts);
+    }
+    match new {
+        _ if old == new => {}
+        Some(new) => pool.tx.put(name, new.0),
+        None => pool.tx.delete(name),
+    }
+}
+
+impl Queued {
+    fn of(table: &Table, name: Name, record: &[u8]) -> Option<Self> {
+        let (item, entry): (&[u8], &[u8]) = postcard::from_bytes(record).ok()?;
+        Some(Self {
+            table: table.name.clone(),
+            item: [&table.space(None), item].concat().into(),
+            entry: [&names::space(Number::of(&name)?, names::ITEMS), entry].concat().into(),
+            name,
+        })
+    }
+
+    /// Answers the bytes of the item.
+    async fn deliver(&self, pool: &Pool) -> Result<usize> {
+        let Self {
+            name,
+            item,
+            entry: entry_name,
+            ..
+        } = self;
+        let (table, number) = (pool.find(&self.table).await?, Number::of(name));
+        let is_queued = is_name(name) && [BACKFILL_QUEUE, WRITE_QUEUE].contains(&name[2]);
+        let Some(table) = table.filter(|table| is_queued && is_name(item) && item.starts_with(&table.space(None)))
+        else {
+            return Ok(0);
+        };
+        let found = table.global_indexes().find(|(own, _)| Some(*own) == number);
+        let is_entry = |index| is_name(entry_name) && entry_name.starts_with(&table.space(Some(index)));
+        let Some((number, index)) = found.filter(|(_, index)| is_entry(index)) else {
+            return Ok(0);
+        };
+        let stored = pool.tx.get(item).await.map(StoredItem);
+        // An item that can't be decoded has no entry, as in a backfill.
+        let attributes = match &stored {
+            Some(stored) => pool.decode(stored).await.unwrap_or_default(),
+            None => Default::default(),
+        };
+        let due = entry(pool, &table, index, &attributes, item).await;
+        let due = due.filter(|(own, _)| own == entry_name || active(Mutant::DeliveryIgnoresKeys));
+        set(pool, &table, number, entry_name.clone(), due.map(|(_, entry)| entry)).await;
+        pool.tx.delete(name.clone());
+        Ok(stored.map_or(0, |stored| stored.0.len()))
+    }
+}
+
+impl Task for Delivery {
+    /// No client can ask for it.
+    fn needs(&self) -> Vec<Need> {
+        Vec::new()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        for Queued { table, item, entry, .. } in &self.0 {
+            // The schema then comes with the locks.
+            drop(pool.find(table).await);
+            plan.read(item.clone());
+            plan.read(entry.clone());
+        }
+        Some(())
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let mut bytes = 0;
+        for queued in self.0.iter().take(DELIVERY_ENTRIES) {
+            bytes += queued.deliver(pool).await?;
+            if bytes >= TURN_BYTES {
+                break;
+            }
+        }
+        Ok(Reply::new())
+    }
+}
+
+impl Queues {
+    fn note(&mut self, name: &[u8], is_there: bool) {
+        let (Some(index), Some(slot)) = (Number::of(name), names::rest(name).first_chunk()) else {
+            return;
+        };
+        // The name may share the memory of a whole job.
+        let key = (Slot(u16::from_be_bytes(*slot)), Bytes::copy_from_slice(name));
+        let change = match is_there {
+            true if self.names.len() >= 2 * QUEUED_MAX => return drop(self.unsearched.insert(index, Name::new())),
+            true => isize::from(self.names.insert(key)),
+            false => -isize::from(self.names.remove(&key)),
+        };
+        if name[2] == BACKFILL_QUEUE {
+            let count = self.of_backfills.entry(index).or_default();
+            *count = count.saturating_add_signed(change);
+            self.of_backfills.retain(|_, count| *count > 0);
+        }
+    }
+
+    /// True if the last delivery has not ended. It may still wait for locks, for which this one will compete, so each
+    /// is given twice as long.
+    fn begin_delivery(&mut self, now_ms: u64) -> bool {
+        let has_failed = self.busy_until_ms > 0;
+        let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
+        self.pause_ms = pause_ms.min(PAUSE_MS_MAX);
+        self.busy_until_ms = now_ms + self.pause_ms;
+        has_failed
+    }
+
+    fn next_names(&mut self) -> Vec<Name> {
+        let from = self.from.take().unwrap_or((Slot(0), Name::new()));
+        let in_turn = self.names.range(&from..).chain(self.names.range(..&from));
+        let next = Vec::from_iter(in_turn.take(DELIVERY_ENTRIES).cloned());
+        self.from = next.last().map(|(slot, name)| (*slot, names::after(name)));
+        next.into_iter().map(|(_, name)| name).collect()
+    }
+}
+
+/// A job has written or deleted a record of a queue. True if the next delivery is due at once.
+pub(super) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
+    let queues = pool.tx.memo::<RefCell<Queues>>();
+    let mut queues = queues.borrow_mut();
+    queues.note(name, is_there);
+    pool.tx.set_behind(queues.names.len() > QUEUED_MAX);
+    if is_adopted && !is_there {
+        queues.busy_until_ms = 0;
+    }
+    !is_there && (queues.names.len() >= DELIVERY_ENTRIES || name[2] == BACKFILL_QUEUE)
+}
+
+/// A restore may have brought queues with the table.
+pub(super) fn on_schema(pool: &Pool, name: &[u8], record: &Bytes) {
+    let table = str::from_utf8(names::rest(name)).ok();
+    if let Some(table) = table.and_then(|table| pool.decode_schema(table, record).ok()) {
+        let queues = pool.tx.memo::<RefCell<Queues>>();
+        (queues.borrow_mut().unsearched).extend(table.global_indexes().map(|(number, _)| (number, Name::new())));
+    }
+}
+
+pub(crate) fn may_have_some(pool: &Pool) -> bool {
+    let queues = pool.tx.memo::<RefCell<Queues>>();
+    let queues = queues.borrow();
+    !(queues.knows_indexes && queues.unsearched.is_empty() && queues.names.is_empty())
+}
+
+/// How many entries of the index's backfill are queued in this group; `None` if that is not known yet.
+pub(super) fn of_backfill(pool: &Pool, index: Number) -> Option<usize> {
+    let queues = pool.tx.memo::<RefCell<Queues>>();
+    let queues = queues.borrow();
+    let is_known = queues.knows_indexes && !queues.unsearched.contains_key(&index);
+    is_known.then(|| queues.of_backfills.get(&index).copied().unwrap_or(0))
+}
+
+/// Delivers what lies within the group, and asks for a transaction for the rest. True if more is due at once.
+pub(super) async fn turn(pool: &Pool) -> bool {
+    let (queues, now_ms) = (pool.tx.memo::<RefCell<Queues>>(), pool.tx.moment().time_ms);
+    let is_searching = search(pool, &queues).await;
+    if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
+        return is_searching;
+    }
+    // A damaged record may be why the last delivery has failed. Looking for that takes longer.
+    let has_failed = queues.borrow_mut().begin_delivery(now_ms);
+    let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
+    let (mut apart, mut bytes) = (Vec::new(), 0);
+    for name in next {
+        let number = Number::of(&name).expect("it was noted");
+        if let Entry::Vacant(unread) = tables.entry(number) {
+            unread.insert(table_of(pool, number).await);
+        }
+        let Ok(table) = &tables[&number] else { continue };
+        let is_live = |table: &&_| Table::global_indexes(table).any(|(own, _)| own == number);
+        let table = table.as_deref().filter(is_live);
+        let record = match table.filter(|_| pool.tx.slots().contains(Slot::of(&name).0)) {
+            Some(_) if has_failed => peek(pool, &name).await,
+            Some(_) => pool.tx.get(&name).await,
+            None => None,
+        };
+        match table
+            .zip(record)
+            .and_then(|(table, record)| Queued::of(table, name.clone(), &record))
+        {
+            None => queues.borrow_mut().note(&name, false),
+            Some(queued) if has_failed && peek(pool, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
+            Some(queued) if pool.tx.may_clean(&queued.item) && pool.tx.may_clean(&queued.entry) => {
+                bytes += pool.tx.operation(queued.deliver(pool)).await.unwrap_or(0);
+            }
+            Some(queued) => {
+                bytes += queued.item.len() + queued.entry.len();
+                apart.push(queued);
+            }
+        }
+        if bytes >= TURN_BYTES {
+            break;
+        }
+    }
+    pool.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
+    if apart.is_empty() {
+        queues.borrow_mut().busy_until_ms = 0;
+    }
+    // Damage in another group's item can't be seen from here, and must not hold up the entries of this group's writes.
+    let (own, foreign) = (apart.into_iter()).partition(|queued| Slot::of(&queued.name) == Slot::of(&queued.item));
+    for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
+        Request::Deliver(Delivery(delivery)).run_apart(pool);
+    }
+    is_searching
+}
+
+/// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left; true if there is more.
+async fn search(pool: &Pool, queues: &RefCell<Queues>) -> bool {
+    let now_ms = pool.tx.moment().time_ms;
+    let (knows_indexes, next) = {
+        let queues = &mut *queues.borrow_mut();
+        let next = queues
+            .unsearched
+            .first_key_value()
+            .map(|(index, from)| (*index, from.clone()));
+        let is_idle = queues.knows_indexes && (next.is_none() || queues.names.len() > QUEUED_MAX);
+        if is_idle || now_ms < queues.search_due_ms {
+            return false;
+        }
+        queues.search_due_ms = now_ms + RETRY_MS;
+        (queues.knows_indexes, next)
+    };
+    if let Some((index, from)) = next.filter(|_| knows_indexes) {
+        let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).0.max(from);
+        let page = page(pool, start, end_of(&names::space(index, WRITE_QUEUE)), PAGE_RECORDS_MAX).await;
+        let queues = &mut *queues.borrow_mut();
+        match page.next {
+            Some(from) => queues.unsearched.insert(index, from),
+            None => queues.unsearched.remove(&index),
+        };
+        page.records.iter().for_each(|(name, _)| queues.note(name, true));
+    } else {
+        let (start, end) = names::bounds(&names::space(names::POOL, names::SCHEMAS));
+        let start = start.max(queues.borrow().schemas_from.clone());
+        let page = page(pool, start, end, 100).await;
+        (page.records.iter()).for_each(|(name, record)| on_schema(pool, name, record));
+        let queues = &mut *queues.borrow_mut();
+        (queues.knows_indexes, queues.schemas_from) = (page.next.is_none(), page.next.unwrap_or_default());
+    }
+    let queues = &mut *queues.borrow_mut();
+    queues.search_due_ms = 0;
+    !queues.knows_indexes || !queues.unsearched.is_empty()
+}

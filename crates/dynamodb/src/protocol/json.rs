@@ -1,0 +1,271 @@
+//! A request's JSON as a tree that borrows from the body. Operations read it once the model has checked its types, so
+//! the accessors can't fail: a member that is absent, null or of another type is `None`.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+
+use crate::limits::{JSON_VALUES_MAX, NESTING_MAX};
+use crate::validation::messages;
+
+/// Each level of an attribute value takes two of JSON, and a request wraps it in fewer than ten.
+const DEPTH_MAX: usize = 2 * NESTING_MAX + 16;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Json<'a> {
+    Null,
+    Bool(bool),
+    Integer(i64),
+    Float(f64),
+    Text(Cow<'a, str>),
+    List(Vec<Json<'a>>),
+    /// In the order of the request.
+    Object(Vec<(Cow<'a, str>, Json<'a>)>),
+}
+
+pub(crate) struct Parsed<'a> {
+    pub json: Json<'a>,
+    /// What lay too deep for any valid request has become null.
+    pub is_cut: bool,
+    /// As [`Json::count`] has it.
+    pub values: usize,
+}
+
+impl<'a> Json<'a> {
+    pub(crate) fn parse(body: &'a [u8]) -> crate::protocol::error::Result<Parsed<'a>> {
+        // Checking the whole body at once is faster than checking each string.
+        let body = str::from_utf8(body).map_err(|_| messages::not_json())?;
+        let (mut from, tally) = (serde_json::Deserializer::from_str(body), Tally::default());
+        let json = Builder {
+            depth: 0,
+            tally: &tally,
+        }
+        .deserialize(&mut from);
+        match json.and_then(|json| from.end().map(|()| json)) {
+            Ok(json) => Ok(Parsed {
+                json,
+                is_cut: tally.is_cut.get(),
+                values: tally.values.get(),
+            }),
+            Err(_) if tally.values.get() > JSON_VALUES_MAX => Err(messages::too_many_values()),
+            Err(_) => Err(messages::not_json()),
+        }
+    }
+
+    /// Itself and the values within it.
+    pub(crate) fn count(&self) -> usize {
+        1 + match self {
+            Self::List(elements) => elements.iter().map(Self::count).sum(),
+            Self::Object(members) => members.iter().map(|(_, value)| value.count()).sum(),
+            _ => 0,
+        }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Json<'a>> {
+        let (_, value) = self.as_object()?.iter().rfind(|(known, _)| known == name)?;
+        Some(value).filter(|value| !matches!(value, Self::Null))
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.get(name).is_some()
+    }
+
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)?.as_text()
+    }
+
+    pub(crate) fn bool(&self, name: &str) -> Option<bool> {
+        self.get(name)?.as_bool()
+    }
+
+    pub(crate) fn integer(&self, name: &str) -> Option<i64> {
+        self.get(name)?.as_integer()
+    }
+
+    pub(crate) fn list(&self, name: &str) -> Option<&[Json<'a>]> {
+        self.get(name)?.as_list()
+    }
+
+    /// The entries of a member that is a map.
+    pub(crate) fn map(&self, name: &str) -> Option<&[(Cow<'a, str>, Json<'a>)]> {
+        self.get(name)?.as_object()
+    }
+
+    pub(crate) fn as_text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// AWS takes some strings too.
+    pub(crate) fn as_bool(&self) -> Option<bool> {
+        let is_one_of = |text: &str, words: [&str; 3]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+        match self {
+            Self::Bool(value) => Some(*value),
+            Self::Text(text) if is_one_of(text, ["true", "yes", "1"]) => Some(true),
+            Self::Text(text) if is_one_of(text, ["false", "no", "0"]) => Some(false),
+            _ => None,
+        }
+    }
+
+    /// Without its fraction, and clamped.
+    pub(crate) fn as_integer(&self) -> Option<i64> {
+        match self {
+            Self::Integer(number) => Some(*number),
+            Self::Float(number) => Some(*number as i64),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_list(&self) -> Option<&[Json<'a>]> {
+        match self {
+            Self::List(elements) => Some(elements),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_object(&self) -> Option<&[(Cow<'a, str>, Json<'a>)]> {
+        match self {
+            Self::Object(members) => Some(members),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Tally {
+    values: Cell<usize>,
+    is_cut: Cell<bool>,
+}
+
+#[derive(Clone, Copy)]
+struct Builder<'t> {
+    depth: usize,
+    tally: &'t Tally,
+}
+
+impl<'a> DeserializeSeed<'a> for Builder<'_> {
+    type Value = Json<'a>;
+
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Json<'a>, D::Error> {
+        self.tally.values.set(self.tally.values.get() + 1);
+        if self.tally.values.get() > JSON_VALUES_MAX {
+            return Err(Error::custom("too many values"));
+        }
+        if self.depth == DEPTH_MAX {
+            self.tally.is_cut.set(true);
+            // serde_json skips without recursion.
+            return from.deserialize_ignored_any(IgnoredAny).map(|_| Json::Null);
+        }
+        let depth = self.depth + 1;
+        from.deserialize_any(Self { depth, ..self })
+    }
+}
+
+/// The name of a member, which is not counted.
+struct Key<'t>(Builder<'t>);
+
+impl<'a> DeserializeSeed<'a> for Key<'_> {
+    type Value = Json<'a>;
+
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Json<'a>, D::Error> {
+        from.deserialize_str(self.0)
+    }
+}
+
+impl<'a> Visitor<'a> for Builder<'_> {
+    type Value = Json<'a>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("JSON")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Json<'a>, E> {
+        Ok(Json::Null)
+    }
+
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Json<'a>, E> {
+        Ok(Json::Bool(value))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Json<'a>, E> {
+        Ok(Json::Integer(number))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Json<'a>, E> {
+        Ok(Json::Integer(number.try_into().unwrap_or(i64::MAX)))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Json<'a>, E> {
+        Ok(Json::Float(number))
+    }
+
+    fn visit_borrowed_str<E: Error>(self, text: &'a str) -> Result<Json<'a>, E> {
+        Ok(Json::Text(text.into()))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Json<'a>, E> {
+        Ok(Json::Text(text.to_owned().into()))
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
+        let mut elements = Vec::with_capacity(1);
+        while let Some(element) = from.next_element_seed(self)? {
+            elements.push(element);
+        }
+        Ok(Json::List(elements))
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
+        // Most objects are attribute values, with one member.
+        let mut members = Vec::with_capacity(1);
+        while let Some((Json::Text(name), value)) = from.next_entry_seed(Key(self), self)? {
+            members.push((name, value));
+        }
+        Ok(Json::Object(members))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{JSON_VALUES_MAX, Json, messages};
+
+    #[test]
+    fn the_last_of_two_members_counts_and_null_is_absent() {
+        let json = Json::parse(br#"{"a": 1, "\u0061": 2.9, "b": null, "c": "Yes"}"#)
+            .unwrap()
+            .json;
+        assert_eq!(
+            (json.integer("a"), json.has("b"), json.bool("c")),
+            (Some(2), false, Some(true))
+        );
+    }
+
+    #[test]
+    fn what_is_not_json_has_an_error_without_text() {
+        let unclosed = "[".repeat(100_000);
+        for body in [
+            &b""[..],
+            b"{} {}",
+            b"{\"a\": \"\xff\"}",
+            br#"{"a": "\ud800"}"#,
+            unclosed.as_bytes(),
+        ] {
+            assert_eq!(Json::parse(body).err(), Some(messages::not_json()));
+        }
+    }
+
+    #[test]
+    fn the_tree_has_a_bounded_depth_and_number_of_values() {
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        assert_eq!(
+            [80, 81, 100_000].map(|depth| Json::parse(nested(depth).as_bytes()).unwrap().is_cut),
+            [false, true, true]
+        );
+        let zeros = format!("[{}0]", "0,".repeat(JSON_VALUES_MAX));
+        assert_eq!(Json::parse(zeros.as_bytes()).err(), Some(messages::too_many_values()));
+    }
+}

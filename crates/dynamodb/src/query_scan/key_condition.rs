@@ -1,0 +1,111 @@
+//! A key condition, checked against the keys of its source.
+
+use crate::expression::{KeyCondition, KeyTest, messages as expression_messages};
+use crate::items::messages as item_messages;
+use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use crate::protocol::error::Result;
+use crate::query_scan::messages;
+use crate::query_scan::source::Source;
+use crate::query_scan::span::Span;
+use crate::storage::schema::KeyAttribute;
+use crate::value::Value;
+
+/// One partition, the values of its first sort keys, and a test of the next.
+pub(super) struct Selection<'a> {
+    pub partition: Vec<&'a Value>,
+    equal: Vec<&'a Value>,
+    pub test: Option<&'a KeyTest>,
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn new(source: Source<'_>, KeyCondition(tests): &'a KeyCondition) -> Result<Self> {
+        let keys = source.keys();
+        if tests.len() > 2 && keys.all().count() <= 2 {
+            return Err(expression_messages::key_condition_count());
+        }
+        let test_of = |key: &KeyAttribute| tests.iter().find(|(name, _)| *name == key.name).map(|(_, test)| test);
+        let mut partition = Vec::with_capacity(1);
+        for key in &keys.partition {
+            let test = test_of(key).ok_or_else(|| messages::missed_key(&key.name))?;
+            check_types(key, test)?;
+            partition.push(equality(test)?);
+        }
+        if tests.iter().any(|(name, _)| !keys.has(name)) {
+            let missed = keys.sort.iter().find(|key| test_of(key).is_none());
+            return Err(missed.map_or_else(messages::unsupported_condition, |key| messages::missed_key(&key.name)));
+        }
+        let (mut equal, mut last, mut skipped) = (Vec::new(), None, None);
+        for key in &keys.sort {
+            match (test_of(key), skipped) {
+                (None, _) => skipped = skipped.or(Some(key.name.as_str())),
+                (Some(_), Some(skipped)) => return Err(messages::skipped_key(skipped, &key.name)),
+                (Some(test), None) => {
+                    check_types(key, test)?;
+                    equal.extend(last.replace(test).map(equality).transpose()?);
+                }
+            }
+        }
+        check_lengths(source, &partition, &equal, last)?;
+        Ok(Self {
+            partition,
+            equal,
+            test: last,
+        })
+    }
+
+    pub(super) fn span(&self, source: Source<'_>) -> Span {
+        self.span_in(source, &self.partition)
+    }
+
+    /// The same sort keys in any partition.
+    pub(super) fn span_in(&self, source: Source<'_>, partition: &[&Value]) -> Span {
+        Span::of_key(source, partition, &self.equal, self.test)
+    }
+}
+
+pub(crate) fn values_of(test: &KeyTest) -> impl Iterator<Item = &Value> {
+    use KeyTest::{BeginsWith, Between, Eq, Ge, Gt, Le, Lt};
+    let (first, second) = match test {
+        Eq(value) | Lt(value) | Le(value) | Gt(value) | Ge(value) | BeginsWith(value) => (value, None),
+        Between(low, high) => (low, Some(high)),
+    };
+    [first].into_iter().chain(second)
+}
+
+fn equality(test: &KeyTest) -> Result<&Value> {
+    match test {
+        KeyTest::Eq(value) => Ok(value),
+        _ => Err(messages::unsupported_condition()),
+    }
+}
+
+fn check_types(key: &KeyAttribute, test: &KeyTest) -> Result<()> {
+    if values_of(test).all(|value| value.scalar() == Some(key.scalar)) {
+        Ok(())
+    } else {
+        Err(messages::condition_type())
+    }
+}
+
+/// The values that keys are compared with must be possible as keys. That also bounds the names of a span.
+pub(crate) fn check_lengths(
+    source: Source<'_>,
+    partition: &[&Value],
+    equal: &[&Value],
+    test: Option<&KeyTest>,
+) -> Result<()> {
+    let tested = || test.into_iter().flat_map(values_of);
+    let shortest = tested().min_by_key(|value| value.size());
+    let values = partition.iter().chain(equal).chain(&shortest);
+    if let Some((key, _)) = source.keys().all().zip(values).find(|(_, value)| value.size() == 0) {
+        return Err(item_messages::empty_key(key));
+    }
+    let size = |values: &[&Value]| values.iter().map(|value| value.size()).sum::<usize>();
+    if size(partition) > PARTITION_KEY_BYTES_MAX {
+        return Err(item_messages::partition_key_too_long());
+    }
+    if size(equal) + tested().map(Value::size).max().unwrap_or(0) > SORT_KEY_BYTES_MAX {
+        return Err(item_messages::sort_key_too_long());
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! Query: a page of one partition, in the order of its sort keys or against it.
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Direction;
+use torc_txn::groups::Plan;
+
+use crate::dispatch::job::{self, Mode, Task};
+use crate::dispatch::operations::Compiled;
+use crate::expression::messages::no_key_condition;
+use crate::expression::{Condition, Expressions, Form, KeyCondition, KeyTest};
+use crate::protocol::caller::{Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::query_scan::key_condition::Selection;
+use crate::query_scan::request::PageRequest;
+use crate::query_scan::source::Source;
+use crate::query_scan::span::Span;
+use crate::query_scan::{Request, messages, start_key};
+use crate::storage::bucket::Pool;
+use crate::value::Item;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Query {
+    page: PageRequest,
+    key_condition: KeyCondition,
+    is_backwards: bool,
+    /// An error names the parameter that the filter came in.
+    has_legacy_filter: bool,
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    Expressions::check_styles(request, Form::Query)?;
+    let start = start_key::of_request(request)?;
+    let mut expressions = Expressions::read(request, Form::Query)?;
+    let key_condition = expressions.key_condition.take().ok_or_else(no_key_condition)?;
+    let query = Query {
+        page: PageRequest::new(request, start, expressions)?,
+        key_condition,
+        is_backwards: request.bool("ScanIndexForward") == Some(false),
+        has_legacy_filter: request.has("QueryFilter"),
+    };
+    Ok(Compiled::Request(job::Request::Pages(Request::Query(query))))
+}
+
+impl Task for Query {
+    fn needs(&self) -> Vec<Need> {
+        self.page.needs()
+    }
+
+    fn mode(&self) -> Mode {
+        self.page.mode()
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        let table = pool.table(&self.page.table.name).await.ok()?;
+        plan.touch(self.span(self.page.any_source(&table)?).ok()?.slot());
+        Some(())
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let table = pool.table(&self.page.table.name).await?;
+        let source = self.page.source(&table)?;
+        let span = self.span(source)?;
+        if let Some(filter) = &self.page.filter {
+            self.check_filter(source, filter)?;
+        }
+        self.page.read(pool, source, span, self.direction()).await
+    }
+}
+
+impl Query {
+    fn direction(&self) -> Direction {
+        if self.is_backwards {
+            Direction::Backwards
+        } else {
+            Direction::Forwards
+        }
+    }
+
+    fn span(&self, source: Source<'_>) -> Result<Span> {
+        let selection = Selection::new(source, &self.key_condition);
+        let Some(key) = &self.page.start else {
+            return Ok(selection?.span(source));
+        };
+        let resume = |selection: &Selection<'_>| start_key::resume(key, &selection.span(source), self.direction());
+        match selection.as_ref().ok().and_then(resume) {
+            Some(rest) => Ok(rest),
+            None => self.span_after(source, selection, key),
+        }
+    }
+
+    /// DynamoDB refuses a start key that no page of this query can have ended on. It looks at the key's shape before
+    /// the key condition, and at its sort keys before its partition.
+    fn span_after(&self, source: Source<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
+        let name = start_key::name_of(source, key)?.ok_or_else(messages::invalid_start)?;
+        let (selection, partition) = (selection?, start_key::values_in(key, &source.keys().partition));
+        let span = selection.span_in(source, &partition);
+        if !span.contains(&name) {
+            return Err(messages::start_outside_range());
+        }
+        let rest = span.past(&name, self.direction());
+        match (selection.test, rest.is_empty(), partition == selection.partition) {
+            (_, false, true) => Ok(rest),
+            (None, true, _) | (Some(KeyTest::Eq(_)), true, true) => Err(messages::start_is_only_item()),
+            (None, false, false) | (Some(KeyTest::BeginsWith(_)), true, true) => Err(messages::start_outside_query()),
+            (Some(_), false, false) | (Some(KeyTest::Eq(_)), true, false) => Err(messages::start_in_other_partition()),
+            (Some(_), true, _) => Err(messages::start_outside_range()),
+        }
+    }
+
+    fn check_filter(&self, source: Source<'_>, filter: &Condition) -> Result<()> {
+        let is_filtered = |name: &str| filter.paths().any(|path| path.attribute == name);
+        match source.keys().all().find(|key| is_filtered(&key.name)) {
+            Some(key) => Err(messages::key_in_filter(&key.name, self.has_legacy_filter)),
+            None => source.check_filter(filter),
+        }
+    }
+}

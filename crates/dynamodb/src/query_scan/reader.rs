@@ -1,0 +1,165 @@
+//! Reading the items of one page.
+//!
+//! A page ends at its `Limit` or after 1 MiB, both counted before filter and projection. It also ends once it has cost
+//! so much work, or so many reads of the store: the job holds up all others, and is stopped after a few seconds.
+
+use bytes::Bytes;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::{Direction, Range};
+
+use crate::expression::Condition;
+use crate::items::capacity::{Consumed, READ_UNIT_BYTES, read_units};
+use crate::limits::{PAGE_BYTES_MAX, PAGE_SCANS_MAX, PAGE_WORK_MAX};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::query_scan::source::Source;
+use crate::query_scan::span::Span;
+use crate::storage::bucket::Pool;
+use crate::storage::work::VISIT_NS;
+use crate::value::{Item, StoredItem};
+
+/// Most queries find a few items. Each further scan asks for twice as many.
+const FIRST_SCAN_RECORDS: u32 = 64;
+/// What reading a record from the store and passing it on costs.
+const RECORD_NS: usize = 4_000;
+
+/// What a page has of each item that passes its filter.
+#[derive(Clone, Copy)]
+pub(crate) enum Output<'a> {
+    Nothing,
+    Whole,
+    /// What a function makes of it, from so many paths.
+    Part(&'a dyn Fn(&Item) -> Item, usize),
+}
+
+pub(crate) struct Reader<'a> {
+    pub source: Source<'a>,
+    pub direction: Direction,
+    pub limit: Option<u32>,
+    pub is_consistent: bool,
+    pub filter: Option<&'a Condition>,
+    /// Filter and output see the table's items, not the entries of the index.
+    pub fetches: bool,
+    pub output: Output<'a>,
+}
+
+#[derive(Default)]
+pub(crate) struct Page {
+    pub items: Vec<StoredItem>,
+    /// The items that have passed the filter.
+    pub count: usize,
+    pub scanned_count: usize,
+    pub consumed: Consumed,
+    bytes: usize,
+    work: usize,
+    scans: usize,
+}
+
+/// Where a page has ended before its span did.
+pub(crate) struct Stop {
+    /// What is left of the span begins at this bound.
+    pub front: Bytes,
+    /// The last record that was read in the span. There may have been only deleted ones.
+    pub last: Option<StoredItem>,
+}
+
+impl Reader<'_> {
+    pub(crate) fn is_full(&self, page: &Page) -> bool {
+        self.has_all_items(page) || page.scans >= PAGE_SCANS_MAX
+    }
+
+    fn has_all_items(&self, page: &Page) -> bool {
+        self.records_left(page) == 0 || page.bytes >= PAGE_BYTES_MAX || page.work >= PAGE_WORK_MAX
+    }
+
+    fn records_left(&self, page: &Page) -> u32 {
+        let limit = self.limit.unwrap_or(u32::MAX).max(1);
+        limit.saturating_sub(page.scanned_count as u32)
+    }
+
+    /// Adds the items of a span to the page. Like DynamoDB, it does not look whether any follow a full page.
+    pub(crate) async fn read(&self, pool: &Pool, mut rest: Span, page: &mut Page) -> Result<Option<Stop>> {
+        let (mut last, mut bytes) = (None, 0);
+        let mut records_max = self.records_left(page).min(FIRST_SCAN_RECORDS);
+        while !rest.is_empty() && !self.is_full(page) {
+            let (start, end, direction) = (rest.start.clone(), rest.end.clone(), self.direction);
+            let found = pool
+                .tx
+                .scan(Range {
+                    start,
+                    end,
+                    records_max,
+                    direction,
+                })
+                .await;
+            page.scans += 1;
+            // Deletions that are not stored yet empty a scan. They must not be passed one at a time.
+            let wanted = if found.records.is_empty() {
+                u32::MAX
+            } else {
+                self.records_left(page)
+            };
+            let mut left = found.next.map(|next| rest.with_front(next, direction));
+            for (name, record) in found.records {
+                let record = StoredItem(record);
+                bytes += record.size();
+                self.add(pool, &record, page).await?;
+                last = Some(record);
+                if self.has_all_items(page) {
+                    left = Some(rest.past(&name, direction));
+                    break;
+                }
+            }
+            records_max = (2 * records_max).min(wanted).min(PAGE_RECORDS_MAX);
+            match left {
+                Some(left) => rest = left,
+                None => rest.start = rest.end.clone(),
+            }
+        }
+        page.consumed
+            .add(self.source.index, read_units(bytes, self.is_consistent));
+        let front = rest.front(self.direction).clone();
+        Ok((!rest.is_empty()).then_some(Stop { front, last }))
+    }
+
+    async fn add(&self, pool: &Pool, record: &StoredItem, page: &mut Page) -> Result<()> {
+        let (mut stored, mut decoded, mut passes, work) = (record.clone(), None, true, pool.work());
+        pool.spend(RECORD_NS).await;
+        page.scanned_count += 1;
+        page.bytes += record.size();
+        if self.fetches {
+            stored = self.fetch(pool, record).await?;
+            // DynamoDB rounds each up for the page's size too, which bounds the fetches.
+            page.bytes += stored.size().next_multiple_of(READ_UNIT_BYTES);
+            page.consumed.add(None, read_units(stored.size(), self.is_consistent));
+        }
+        if let Some(filter) = self.filter {
+            passes = filter.holds(pool, decoded.insert(pool.decode(&stored).await?)).await?;
+        }
+        page.count += usize::from(passes);
+        match self.output {
+            Output::Whole if passes => page.items.push(stored),
+            Output::Part(part, paths) if passes => {
+                let item = match decoded {
+                    Some(item) => item,
+                    None => pool.decode(&stored).await?,
+                };
+                pool.spend(paths * VISIT_NS).await;
+                page.items.push(pool.encode(&part(&item)).await);
+            }
+            Output::Nothing | Output::Whole | Output::Part(..) => {}
+        }
+        page.work += pool.work() - work;
+        Ok(())
+    }
+
+    /// A local entry is written with its item, so that is there.
+    async fn fetch(&self, pool: &Pool, entry: &StoredItem) -> Result<StoredItem> {
+        let table = self.source.table;
+        let name = table
+            .item_name(&pool.decode_keys(table, entry).await?)
+            .ok_or_else(damaged)?;
+        pool.spend(RECORD_NS).await;
+        pool.tx.get(&name).await.map(StoredItem).ok_or_else(damaged)
+    }
+}

@@ -1,0 +1,178 @@
+//! What Query and Scan have in common: their parameters, the checks of those, and their reply.
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Direction;
+
+use crate::dispatch::job::Mode;
+use crate::expression::{Condition, Expressions, Path, Projection};
+use crate::items::capacity::Detail;
+use crate::items::{TableName, messages as item_messages};
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::query_scan::reader::{Output, Page, Reader};
+use crate::query_scan::source::Source;
+use crate::query_scan::span::Span;
+use crate::query_scan::{messages, start_key};
+use crate::storage::bucket::Pool;
+use crate::storage::schema::{Projected, Table};
+use crate::value::Item;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct PageRequest {
+    pub table: TableName,
+    index: Option<String>,
+    is_consistent: bool,
+    limit: Option<u32>,
+    pub start: Option<Item>,
+    pub filter: Option<Condition>,
+    select: Select,
+    detail: Detail,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Select {
+    /// What the source has.
+    Projected,
+    /// What the table has.
+    All,
+    Specific(Projection),
+    Count,
+}
+
+impl Select {
+    fn of(request: &Json<'_>, projection: Option<Projection>) -> Result<Self> {
+        match (request.text("Select"), projection) {
+            (None | Some("SPECIFIC_ATTRIBUTES"), Some(projection)) => Ok(Self::Specific(projection)),
+            (Some("SPECIFIC_ATTRIBUTES"), None) => Err(messages::select_needs_projection()),
+            (Some(select), Some(_)) => Err(messages::select_with_projection(select, request.has("AttributesToGet"))),
+            (Some("ALL_PROJECTED_ATTRIBUTES"), None) if !request.has("IndexName") => {
+                Err(messages::select_needs_index())
+            }
+            (Some("ALL_ATTRIBUTES"), None) => Ok(Self::All),
+            (Some("COUNT"), None) => Ok(Self::Count),
+            (_, None) => Ok(Self::Projected),
+        }
+    }
+}
+
+pub(crate) fn limit_of(request: &Json<'_>) -> Option<u32> {
+    request
+        .integer("Limit")
+        .map(|limit| limit.try_into().unwrap_or(u32::MAX))
+}
+
+impl PageRequest {
+    pub(super) fn new(request: &Json<'_>, start: Option<Item>, expressions: Expressions) -> Result<Self> {
+        Ok(Self {
+            table: TableName::new(request.text("TableName").unwrap_or_default())?,
+            index: request.text("IndexName").map(String::from),
+            is_consistent: request.bool("ConsistentRead") == Some(true),
+            limit: limit_of(request),
+            start,
+            filter: expressions.condition,
+            select: Select::of(request, expressions.projection)?,
+            detail: Detail::of(request),
+        })
+    }
+
+    pub(super) fn needs(&self) -> Vec<Need> {
+        let (access, table) = (Access::Read, self.table.name.clone());
+        vec![Need { access, table }]
+    }
+
+    pub(super) fn mode(&self) -> Mode {
+        if self.is_consistent {
+            Mode::ConsistentRead
+        } else {
+            Mode::EventualRead
+        }
+    }
+
+    /// For a plan, whose schema may be old.
+    pub(super) fn any_source<'a>(&self, table: &'a Table) -> Option<Source<'a>> {
+        Source::find(table, self.index.as_deref())
+    }
+
+    pub(super) fn source<'a>(&self, table: &'a Table) -> Result<Source<'a>> {
+        let index = self.index.as_deref();
+        let source = Source::find(table, index).ok_or_else(|| messages::no_index(index.unwrap_or_default()))?;
+        if self.is_consistent && source.is_global() {
+            return Err(messages::consistent_global_read());
+        }
+        source.check_ready()?;
+        Ok(source)
+    }
+
+    pub(super) async fn read(
+        &self,
+        pool: &Pool,
+        source: Source<'_>,
+        span: Span,
+        direction: Direction,
+    ) -> Result<Reply> {
+        let projection = match &self.select {
+            Select::Specific(projection) => Some(projection),
+            Select::Projected | Select::All | Select::Count => None,
+        };
+        let filtered = self.filter.iter().flat_map(|filter| filter.paths());
+        check_scalars(
+            source.table,
+            projection.iter().flat_map(|all| all.paths()).chain(filtered),
+        )?;
+        let part = projection.map(|projection| (|item: &Item| projection.of(item), projection.paths().count()));
+        let output = match &part {
+            Some((part, paths)) => Output::Part(part, *paths),
+            None if self.select == Select::Count => Output::Nothing,
+            None => Output::Whole,
+        };
+        let reader = Reader {
+            source,
+            direction,
+            limit: self.limit,
+            is_consistent: self.is_consistent,
+            filter: self.filter.as_ref(),
+            fetches: self.fetches(source)?,
+            output,
+        };
+        let mut page = Page::default();
+        let stop = reader.read(pool, span, &mut page).await?;
+        let last = match stop {
+            Some(stop) => Some(start_key::last_evaluated_key(pool, source, stop).await?),
+            None => None,
+        };
+        Ok(Reply::new()
+            .with_some(
+                "ConsumedCapacity",
+                page.consumed.reply(self.table.as_given(), self.detail),
+            )
+            .with("Count", page.count)
+            .with_some("Items", (self.select != Select::Count).then_some(page.items))
+            .with_some("LastEvaluatedKey", last)
+            .with("ScannedCount", page.scanned_count))
+    }
+
+    fn fetches(&self, source: Source<'_>) -> Result<bool> {
+        let partial = source.index.filter(|index| index.projected != Projected::All);
+        match (&self.select, partial) {
+            (Select::All, Some(index)) if source.is_global() => Err(messages::select_all_of_part(&index.name)),
+            (Select::All, Some(_)) => Ok(true),
+            (Select::Specific(projection), _) => source.must_fetch(projection.paths()),
+            _ => Ok(false),
+        }
+    }
+}
+
+/// No path may lead into a key, of the table or of any index.
+fn check_scalars<'a>(table: &Table, paths: impl Iterator<Item = &'a Path>) -> Result<()> {
+    for name in paths.filter(|path| !path.steps.is_empty()).map(|path| &path.attribute) {
+        if table.keys.has(name) {
+            return Err(messages::path_into_key(name));
+        }
+        if table.indexes.iter().any(|index| index.keys.has(name)) {
+            return Err(item_messages::path_into_index_key(name));
+        }
+    }
+    Ok(())
+}

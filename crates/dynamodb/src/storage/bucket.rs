@@ -1,0 +1,91 @@
+//! A job's access to the pool: the tables' schemas. They are records like any other, so a change of one is ordered
+//! with the writes to its table.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::Tx;
+
+use crate::protocol::error::Result;
+use crate::protocol::job_errors as messages;
+use crate::storage::names;
+use crate::storage::schema::Table;
+
+/// More than a pool can have at once.
+const DECODED_MAX: usize = 16_384;
+
+/// Schemas with the records that they were decoded from. Each use compares those, so none is ever stale.
+#[derive(Default)]
+struct Decoded(RefCell<BTreeMap<String, (Bytes, Rc<Table>)>>);
+
+pub(crate) struct Pool {
+    pub tx: Rc<Tx>,
+    /// See [`Self::spend`].
+    pub spent_ns: Cell<usize>,
+    /// Most jobs use one table, and several times.
+    last: RefCell<Option<Rc<Table>>>,
+}
+
+impl Pool {
+    pub(crate) fn new(tx: Rc<Tx>) -> Self {
+        let (spent_ns, last) = Default::default();
+        Self { tx, spent_ns, last }
+    }
+
+    /// The table of an operation on items.
+    pub(crate) async fn table(&self, name: &str) -> Result<Rc<Table>> {
+        self.find(name).await?.ok_or_else(messages::no_table)
+    }
+
+    pub(crate) async fn find(&self, name: &str) -> Result<Option<Rc<Table>>> {
+        if let Some(table) = self.last.borrow().clone().filter(|table| table.name == name) {
+            return Ok(Some(table));
+        }
+        let is_name = name.len() <= crate::limits::TABLE_NAME_BYTES_MAX;
+        let record = if is_name {
+            self.tx.get(&names::schema(name)).await
+        } else {
+            None
+        };
+        let table = record.map(|record| self.decode_schema(name, &record)).transpose()?;
+        self.last.replace(table.clone());
+        Ok(table)
+    }
+
+    pub(crate) fn decode_schema(&self, name: &str, record: &Bytes) -> Result<Rc<Table>> {
+        let memo = self.tx.memo::<Decoded>();
+        let mut decoded = memo.0.borrow_mut();
+        if let Some((_, table)) = decoded.get(name).filter(|known| known.0 == record) {
+            return Ok(table.clone());
+        }
+        let table: Rc<Table> = Rc::new(serde_json::from_slice(record).map_err(|_| messages::damaged())?);
+        if decoded.len() >= DECODED_MAX {
+            decoded.clear();
+        }
+        // A copy, because the record may be a slice of a long entry of the log.
+        decoded.insert(name.into(), (Bytes::copy_from_slice(record), table.clone()));
+        Ok(table)
+    }
+
+    pub(crate) fn put_schema(&self, table: &Table) {
+        self.last.take();
+        let record = serde_json::to_vec(table).expect("it has no maps");
+        self.tx.put(names::schema(&table.name), record.into());
+    }
+
+    pub(crate) fn delete_schema(&self, name: &str) {
+        self.last.take();
+        self.tx.delete(names::schema(name));
+    }
+
+    /// For operations that add data.
+    pub(crate) fn check_space(&self) -> Result<()> {
+        if self.tx.moment().is_full {
+            Err(messages::disk_full())
+        } else {
+            Ok(())
+        }
+    }
+}

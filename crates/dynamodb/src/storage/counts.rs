@@ -1,0 +1,102 @@
+//! The counts of a table's items and bytes, and of those of its indexes. They are the sum of its records in the space
+//! `C`, modulo 2^64, so a job may add to any that it can reach. A whole pool has one, and a split one about one in each
+//! group: the sweep adds the others to that in the group's first slot.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use torc_txn::{Name, Range};
+
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Number, Slot};
+use crate::storage::schema::{Scope, Table};
+
+/// What it takes to ask a group for its counts. It counts as work, so that a job on many tables can leave them out.
+const GROUP_NS: usize = 500_000;
+
+/// The items and bytes of a table (`None`) and of its indexes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Counts(pub BTreeMap<Option<Scope>, Count>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Count {
+    pub items: u64,
+    pub bytes: u64,
+}
+
+impl Counts {
+    pub(crate) fn decode(record: &[u8]) -> Option<Self> {
+        postcard::from_bytes(record).ok()
+    }
+
+    /// An item or entry of the old size has been replaced by one of the new; `None` for none.
+    pub(crate) fn replace(&mut self, scope: Option<Scope>, old: Option<usize>, new: Option<usize>) {
+        let items = u64::from(new.is_some()).wrapping_sub(old.is_some().into());
+        let bytes = (new.unwrap_or(0) as u64).wrapping_sub(old.unwrap_or(0) as u64);
+        self.add_to(scope, Count { items, bytes });
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        other.0.into_iter().for_each(|(scope, count)| self.add_to(scope, count));
+    }
+
+    fn add_to(&mut self, scope: Option<Scope>, Count { items, bytes }: Count) {
+        let count = self.0.entry(scope).or_default();
+        (count.items, count.bytes) = (count.items.wrapping_add(items), count.bytes.wrapping_add(bytes));
+    }
+
+    /// A sum is below 0 only after damage.
+    pub(crate) fn at_least_zero(mut self) -> Self {
+        for Count { items, bytes } in self.0.values_mut() {
+            [*items, *bytes] = [*items, *bytes].map(|number| number.cast_signed().max(0).cast_unsigned());
+        }
+        self
+    }
+}
+
+impl Pool {
+    /// In a split pool this needs every group.
+    pub(crate) async fn counts(&self, table: &Table) -> Counts {
+        self.sum_counts(table.number, drop).await
+    }
+
+    /// The same, and deletes their records.
+    pub(crate) async fn take_counts(&self, table: &Table) -> Counts {
+        self.sum_counts(table.number, |name| self.tx.delete(name)).await
+    }
+
+    async fn sum_counts(&self, table: Number, visit: impl Fn(Name)) -> Counts {
+        let ((start, end), mut sum) = (names::bounds(&names::space(table, names::COUNTS)), Counts::default());
+        let mut next = Some(start);
+        while let Some(start) = next {
+            let page = self.tx.scan(Range::forwards(start, end.clone(), 100)).await;
+            for (name, record) in page.records {
+                sum.add(Counts::decode(&record).unwrap_or_default());
+                visit(name);
+            }
+            next = page.next;
+            self.spent_ns.update(|ns| ns + GROUP_NS * usize::from(next.is_some()));
+        }
+        sum.at_least_zero()
+    }
+
+    /// The record to which a job adds that can reach the slot of this name.
+    pub(crate) async fn counts_near(&self, table: Number, name: &[u8]) -> (Name, Counts) {
+        let first = self.tx.slots().first;
+        let name = names::counts(
+            table,
+            if self.tx.can_reach(first) {
+                Slot(first)
+            } else {
+                Slot::of(name)
+            },
+        );
+        let counts = self.tx.get(&name).await.and_then(|record| Counts::decode(&record));
+        (name, counts.unwrap_or_default())
+    }
+
+    pub(crate) fn put_counts(&self, name: Name, counts: &Counts) {
+        let record = postcard::to_allocvec(counts).expect("its lengths are known");
+        self.tx.put(name, record.into());
+    }
+}

@@ -1,0 +1,7 @@
+//! How tables are stored in the tables' bucket: the names of records, schemas and counts, and a job's access to them.
+
+pub(crate) mod bucket;
+pub(crate) mod counts;
+pub(crate) mod names;
+pub(crate) mod schema;
+pub(crate) mod work;

@@ -1,0 +1,171 @@
+//! What operations on items need to know of a table, and where its items and index entries lie.
+//!
+//! ```text
+//! item:         table  | 'I'  | hash of the partition key | sort key
+//! local entry:  table  | 0..4 | the same hash             | the index's sort key  | hash of the item's name
+//! global entry: index  | 'I'  | hash of its partition key | the index's sort keys | hash of the item's name
+//! ```
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+
+use crate::protocol::caller::fingerprint;
+use crate::storage::names::{self, Hash, Number};
+use crate::streams::Latest;
+use crate::value::{Item, Scalar, Value};
+
+/// It is stored as JSON, so that later releases can add fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Table {
+    pub name: String,
+    pub number: Number,
+    /// The number that it was created with, if it was restored since. The names of its entries derive from that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_number: Option<Number>,
+    /// Keys the hashes, so that no list of keys crowds one slot in every table. A later table of this name has the
+    /// same, so a retry finds the record of its first attempt.
+    pub salt: u64,
+    /// One attribute in the partition key, and at most one in the sort key.
+    pub keys: Keys,
+    pub indexes: Vec<Index>,
+    /// The attribute that says when an item expires.
+    pub ttl: Option<String>,
+    /// Attributes that did so earlier. Items may have expiry records for them until the sweep has been through.
+    #[serde(default)]
+    pub former_ttls: Vec<String>,
+    /// Against deletion. It is not among the settings, since a table whose settings are damaged can be deleted.
+    #[serde(default)]
+    pub is_protected: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<Latest>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Keys {
+    pub partition: Vec<KeyAttribute>,
+    pub sort: Vec<KeyAttribute>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyAttribute {
+    pub name: String,
+    pub scalar: Scalar,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Index {
+    pub name: String,
+    pub scope: Scope,
+    pub keys: Keys,
+    pub projected: Projected,
+    /// Writes keep it, but older items may be missing: it can't be read yet.
+    pub is_backfilling: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Scope {
+    /// Its position among the table's local indexes.
+    Local(u8),
+    Global(Number),
+}
+
+/// What an index holds beside its own keys and the table's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Projected {
+    All,
+    KeysOnly,
+    Include(Vec<String>),
+}
+
+impl Keys {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &KeyAttribute> {
+        self.partition.iter().chain(&self.sort)
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.all().any(|key| key.name == name)
+    }
+
+    /// `None` if the item lacks a key, or has one of another type.
+    fn name_in(&self, space: [u8; 3], salt: u64, item: &Item) -> Option<Vec<u8>> {
+        let value = |key: &KeyAttribute| item.get(&key.name).filter(|value| value.scalar() == Some(key.scalar));
+        let partition: Vec<&Value> = self.partition.iter().map(value).collect::<Option<_>>()?;
+        let mut name = [&space[..], &Hash::of(salt, partition).0].concat();
+        for key in &self.sort {
+            value(key)?.push_as_key(&mut name);
+        }
+        Some(name)
+    }
+}
+
+impl Table {
+    pub(crate) fn index(&self, name: &str) -> Option<&Index> {
+        self.indexes.iter().find(|index| index.name == name)
+    }
+
+    /// The topic of its stream, while that is enabled.
+    pub(crate) fn stream_topic(&self) -> Option<u64> {
+        self.stream.as_ref()?.topic
+    }
+
+    pub(crate) fn global_indexes(&self) -> impl Iterator<Item = (Number, &Index)> {
+        self.indexes.iter().filter_map(|index| match index.scope {
+            Scope::Global(number) => Some((number, index)),
+            Scope::Local(_) => None,
+        })
+    }
+
+    /// True for its own number, and for those of its global indexes.
+    pub(crate) fn uses(&self, number: Number) -> bool {
+        self.number == number || self.global_indexes().any(|(own, _)| own == number)
+    }
+
+    /// Its own, and those of each index.
+    pub(crate) fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+        (self.keys.all()).chain(self.indexes.iter().flat_map(|index| index.keys.all()))
+    }
+
+    pub(crate) fn key_types(&self) -> BTreeMap<&str, Scalar> {
+        self.key_attributes().map(|key| (&*key.name, key.scalar)).collect()
+    }
+
+    /// All by which an item may have an expiry record.
+    pub(crate) fn ttl_attributes(&self) -> impl Iterator<Item = &String> {
+        self.ttl.iter().chain(&self.former_ttls)
+    }
+
+    /// What the names of its items begin with, or those of an index's entries.
+    pub(crate) fn space(&self, index: Option<&Index>) -> [u8; 3] {
+        match index.map(|index| index.scope) {
+            None => names::space(self.number, names::ITEMS),
+            Some(Scope::Local(position)) => names::space(self.number, position),
+            Some(Scope::Global(number)) => names::space(number, names::ITEMS),
+        }
+    }
+
+    /// The name of the item with these keys, whose lengths the caller has checked.
+    pub(crate) fn item_name(&self, item: &Item) -> Option<Name> {
+        self.keys.name_in(self.space(None), self.salt, item).map(Name::from)
+    }
+
+    /// The name of an item's entry; `None` if it has none in this index.
+    pub(crate) fn entry_name(&self, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
+        let mut name = index.keys.name_in(self.space(Some(index)), self.salt, item)?;
+        let first_name = (self.first_number).map(|number| [&number.0.to_be_bytes(), &item_name[2..]].concat());
+        let item_name = first_name.as_deref().unwrap_or(item_name);
+        name.extend(fingerprint(&[&self.salt.to_be_bytes(), item_name]));
+        Some(name.into())
+    }
+
+    /// True if the index's entries have this attribute.
+    pub(crate) fn projects(&self, index: &Index, attribute: &str) -> bool {
+        let is_included = match &index.projected {
+            Projected::All => true,
+            Projected::KeysOnly => false,
+            Projected::Include(names) => names.iter().any(|name| name == attribute),
+        };
+        is_included || self.keys.has(attribute) || index.keys.has(attribute)
+    }
+}

@@ -1,0 +1,58 @@
+//! A job's work, in estimated nanoseconds. Counting it lets the node pause, ends a page or a batch, and refuses what
+//! would hold up all tables for too long. The estimates depend on the data alone, so all leaders decide alike.
+
+use crate::limits::JOB_WORK_MAX;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::too_much_work;
+use crate::storage::bucket::Pool;
+use crate::storage::schema::Table;
+use crate::value::{Item, StoredItem, item_weight};
+
+/// Making and dropping a value, beside its bytes. Each of those counts as one nanosecond.
+const BUILT_VALUE_NS: usize = 128;
+/// Passing a stored byte, which may be a whole value.
+pub(crate) const PASSED_BYTE_NS: usize = 4;
+/// Finding a name or comparing a value, beside its bytes.
+pub(crate) const VISIT_NS: usize = 16;
+
+impl Pool {
+    /// Counts work, and pauses if that is due.
+    pub(crate) async fn spend(&self, ns: usize) {
+        let before = self.work();
+        self.spent_ns.set(self.spent_ns.get() + ns);
+        self.tx.work(self.work() - before).await;
+    }
+
+    /// What has been spent, in microseconds.
+    pub(crate) fn work(&self) -> usize {
+        self.spent_ns.get() / 1_000
+    }
+
+    pub(crate) fn check_work(&self) -> Result<()> {
+        if self.work() > JOB_WORK_MAX {
+            return Err(too_much_work());
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn decode(&self, stored: &StoredItem) -> Result<Item> {
+        let item = stored.decode()?;
+        self.spend(item_weight(&item, BUILT_VALUE_NS)).await;
+        Ok(item)
+    }
+
+    /// Only the attributes that are keys of the table or of an index.
+    pub(crate) async fn decode_keys(&self, table: &Table, stored: &StoredItem) -> Result<Item> {
+        let names = Vec::from_iter(table.key_attributes().map(|key| key.name.as_str()));
+        let item = stored.decode_only(|name| names.contains(&name))?;
+        let passing_ns = stored.0.len() * (PASSED_BYTE_NS + names.len() / 8);
+        self.spend(passing_ns + item_weight(&item, BUILT_VALUE_NS)).await;
+        Ok(item)
+    }
+
+    /// For an item that the job has made. It counts the making too.
+    pub(crate) async fn encode(&self, item: &Item) -> StoredItem {
+        self.spend(item_weight(item, BUILT_VALUE_NS)).await;
+        StoredItem::new(item)
+    }
+}

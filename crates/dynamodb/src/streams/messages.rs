@@ -1,0 +1,65 @@
+//! The errors of DynamoDB Streams.
+
+use crate::protocol::error::{Error, ErrorKind};
+use crate::protocol::messages::{excerpt, invalid_parameter};
+
+pub(crate) fn no_view() -> Error {
+    invalid_parameter("StreamViewType must be specified when StreamEnabled is true")
+}
+
+pub(crate) fn already_enabled(table: &str) -> Error {
+    Error::validation(format!("Table already has an enabled stream: TableName: {table}"))
+}
+
+pub(crate) fn not_upgraded() -> Error {
+    Error::validation("A table can have a stream once all of Torc's nodes are upgraded")
+}
+
+pub(crate) fn bad_arn() -> Error {
+    Error::validation("Invalid StreamArn; DescribeTable gives a table's as LatestStreamArn")
+}
+
+pub(crate) fn no_stream(table: &str, label: &str) -> Error {
+    let (table, label) = (excerpt(table), excerpt(label));
+    let text = format!("Requested resource not found: Stream: table/{table}/stream/{label} not found");
+    Error::new(ErrorKind::ResourceNotFound, text)
+}
+
+pub(crate) fn no_shard(shard: &str) -> Error {
+    let text = format!("Requested resource not found: Shard does not exist: {}", excerpt(shard));
+    Error::new(ErrorKind::ResourceNotFound, text)
+}
+
+pub(crate) fn bad_iterator() -> Error {
+    Error::validation("Invalid ShardIterator; use one that GetShardIterator or GetRecords has given")
+}
+
+pub(crate) fn expired_iterator() -> Error {
+    let text = "Iterator expired: it holds for 15 minutes; call GetShardIterator with the last SequenceNumber";
+    Error::new(ErrorKind::ExpiredIterator, text)
+}
+
+pub(crate) fn bad_sequence_number() -> Error {
+    Error::validation("Invalid SequenceNumber for ShardId; use that of one of the shard's records")
+}
+
+pub(crate) fn number_and_type(kind: &str, has_number: bool) -> Error {
+    let must = if has_number { "must not" } else { "must" };
+    Error::validation(format!(
+        "With ShardIteratorType {kind}, a SequenceNumber {must} be given"
+    ))
+}
+
+pub(crate) fn trimmed() -> Error {
+    let text = "The operation attempted to read past the oldest stream record in a shard: records are kept for 24 \
+        hours, and not on full disks; Scan the table, and go on from LATEST";
+    Error::new(ErrorKind::TrimmedDataAccess, text)
+}
+
+pub(crate) fn dropped(sequence_number: &str) -> Error {
+    let text = format!(
+        "Records of the last 24 hours were deleted from this shard, because the disks were full; Scan the table, and \
+         go on from LATEST, or read what is left with AFTER_SEQUENCE_NUMBER {sequence_number}"
+    );
+    Error::new(ErrorKind::TrimmedDataAccess, text)
+}

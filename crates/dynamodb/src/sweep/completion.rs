@@ -1,0 +1,98 @@
+//! Ends a chore in a split pool. Each group that has done its share says so again and again, and the report that
+//! completes the slots ends the chore in all groups.
+//!
+//! ```text
+//! pool | 'Y' | place 0 | number (2) | kind (1)      the chore's id and the ranges of slots that are done, as JSON
+//! ```
+
+use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
+use torc_txn::slots::{SLOTS, SlotRange};
+
+use crate::dispatch::job::{Mode, Task};
+use crate::mutants::{Mutant, active};
+use crate::protocol::caller::Need;
+use crate::protocol::error::Result;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names;
+use crate::sweep::tasks::{Chore, Progress};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(super) chore: Chore,
+    pub(super) id: Option<u64>,
+    pub(super) slots: SlotRange,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Shares {
+    id: Option<u64>,
+    /// In order, and none touches another.
+    done: Vec<SlotRange>,
+}
+
+impl Shares {
+    fn add(&mut self, mut new: SlotRange) {
+        for old in self
+            .done
+            .extract_if(.., move |old| old.first <= new.end && new.first <= old.end)
+        {
+            (new.first, new.end) = (new.first.min(old.first), new.end.max(old.end));
+        }
+        self.done
+            .insert(self.done.partition_point(|old| old.first < new.first), new);
+    }
+}
+
+impl Task for Report {
+    /// No client can ask for it.
+    fn needs(&self) -> Vec<Need> {
+        Vec::new()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn plan(&self, _: &Pool, plan: &mut Plan) -> Option<()> {
+        plan.read(self.chore.name_in(names::SHARES));
+        Some(())
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let progress = pool.tx.get(&self.chore.name()).await;
+        let progress = progress.and_then(|record| serde_json::from_slice::<Progress>(&record).ok());
+        if progress.is_none_or(|progress| progress.id != self.id) || !self.slots.is_sound() {
+            return Ok(Reply::new());
+        }
+        let name = self.chore.name_in(names::SHARES);
+        let shares = (pool.tx.get(&name).await).and_then(|record| serde_json::from_slice::<Shares>(&record).ok());
+        let mut shares = shares.filter(|shares| shares.id == self.id).unwrap_or_default();
+        shares.id = self.id;
+        shares.add(self.slots);
+        if shares.done[0].len() == SLOTS || active(Mutant::FirstShareEndsChore) {
+            self.chore.end(pool).await?;
+        } else {
+            pool.tx
+                .put(name, serde_json::to_vec(&shares).expect("it has no maps").into());
+        }
+        Ok(Reply::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_that_touch_or_overlap_become_one() {
+        let (mut shares, range) = (Shares::default(), |first, end| SlotRange { first, end });
+        [range(10, 20), range(30, 40), range(0, 5), range(30, 35)]
+            .into_iter()
+            .for_each(|new| shares.add(new));
+        assert_eq!(shares.done, [range(0, 5), range(10, 20), range(30, 40)]);
+        shares.add(range(20, 30));
+        assert_eq!(shares.done, [range(0, 5), range(10, 40)]);
+    }
+}

@@ -1,0 +1,65 @@
+//! Expiry records: each item with a date in its table's TTL attribute has one, by which the sweep finds it.
+//!
+//! ```text
+//! pool | 'D' | the item's slot, as a place | second since 1970 (8) | the item's name      no value
+//! ```
+
+use bytes::Bytes;
+use torc_txn::Name;
+
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Slot};
+use crate::storage::schema::Table;
+use crate::sweep::expiry;
+use crate::value::{Item, Number, Value};
+
+/// Keeps the item's expiry record in step with a write.
+pub(crate) fn on_write(pool: &Pool, table: &Table, name: &Name, old: Option<&Item>, new: Option<&Item>) {
+    let current = |item: Option<&Item>| second_of(item?, table.ttl.as_ref()?);
+    if table.former_ttls.is_empty() && current(old) == current(new) {
+        return;
+    }
+    if let Some(old) = old {
+        forget(pool, table.ttl_attributes(), name, old);
+    }
+    if let Some(new) = new {
+        remember(pool, table, name, new);
+    }
+}
+
+/// Deletes the records that the item would have by these attributes.
+pub(crate) fn forget<'a>(pool: &Pool, attributes: impl IntoIterator<Item = &'a String>, name: &Name, item: &Item) {
+    for second in attributes
+        .into_iter()
+        .filter_map(|attribute| second_of(item, attribute))
+    {
+        pool.tx.delete(record_name(Slot::of(name), second, name));
+    }
+}
+
+pub(crate) fn remember(pool: &Pool, table: &Table, name: &Name, item: &Item) {
+    if let Some(second) = table.ttl.as_ref().and_then(|attribute| second_of(item, attribute)) {
+        pool.tx.put(record_name(Slot::of(name), second, name), Bytes::new());
+        expiry::on_record(pool, Slot::of(name), second);
+    }
+}
+
+/// When the item expires, rounded up. `None` if that is no number, not after 1970, or beyond 2^63.
+pub(crate) fn second_of(item: &Item, attribute: &str) -> Option<u64> {
+    let Value::N(date) = item.get(attribute)? else {
+        return None;
+    };
+    let whole = usize::try_from(date.whole()?).ok().filter(|whole| *whole > 0)?;
+    Some(whole as u64 + u64::from(Number::from(whole) < *date))
+}
+
+pub(crate) fn record_name(slot: Slot, second: u64, item: &[u8]) -> Name {
+    let rest = [&second.to_be_bytes(), item].concat();
+    names::at(names::POOL, names::EXPIRIES, slot.place(), &rest)
+}
+
+/// The second and the item's name in the name of a record.
+pub(crate) fn split(record: &[u8]) -> Option<(u64, &[u8])> {
+    let (second, item) = names::rest(record).split_first_chunk()?;
+    Some((u64::from_be_bytes(*second), item))
+}
