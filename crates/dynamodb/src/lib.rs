@@ -11,6 +11,7 @@
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
+mod command;
 mod dispatch;
 mod expression;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -31,12 +32,12 @@ mod ttl;
 mod validation;
 mod value;
 
-pub use dispatch::job::Call;
+pub use dispatch::job::{Call, inventory};
 pub use dispatch::language::DynamoDb;
 pub use dispatch::memory::InMemory;
 pub use dispatch::operations::{Operation, Plan};
+pub use dispatch::response::Response;
 pub use protocol::caller::{Access, Attempt, Caller, Need, TableNames};
 pub use protocol::error::{Error, ErrorKind, Result};
-pub use protocol::reply::Response;
-pub use tables::{Restore, RestoreStep, Schemas, inventory};
-pub use validation::arn::is_name as is_table_name;
+pub use protocol::table_names::is_table_name;
+pub use tables::{Restore, RestoreStep, Schemas};

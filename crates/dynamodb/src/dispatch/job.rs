@@ -2,85 +2,19 @@
 //! release may add variants at the end of an enum, behind a feature bit, and change nothing else.
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
 use torc_txn::{Job, JobWriter, Language};
 
+use crate::command::{Mode, Task, tasks};
 use crate::dispatch::language::DynamoDb;
 use crate::mutants::{Mutant, active};
-use crate::protocol::caller::{Attempt, Need};
-use crate::protocol::error::Result;
-use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
-
-/// What the leader runs. It may come from a faulty peer: whatever decodes must run without a panic, in bounded time.
-pub(crate) trait Task {
-    fn needs(&self) -> Vec<Need>;
-
-    fn mode(&self) -> Mode;
-
-    /// The place of the first item that it writes, for the record of its reply.
-    async fn place(&self, _pool: &Pool) -> Place {
-        Place::default()
-    }
-
-    /// In a split pool: adds the items that it names. It may stop at one that is invalid.
-    async fn plan(&self, _pool: &Pool, _plan: &mut Plan) -> Option<()> {
-        None
-    }
-
-    /// An error takes all its writes back.
-    async fn run(&self, pool: &Pool) -> Result<Reply>;
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
-    /// A follower may answer it.
-    EventualRead,
-    ConsistentRead,
-    Write,
-}
-
-/// Declares an enum of tasks, which is a task.
-macro_rules! tasks {
-    ($(#[$meta:meta])* $name:ident { $($variant:ident($task:ty),)* }) => {
-        $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-        pub(crate) enum $name {
-            $($variant($task),)*
-        }
-
-        impl $crate::dispatch::job::Task for $name {
-            fn needs(&self) -> Vec<$crate::protocol::caller::Need> {
-                match self { $(Self::$variant(task) => task.needs(),)* }
-            }
-
-            fn mode(&self) -> $crate::dispatch::job::Mode {
-                match self { $(Self::$variant(task) => task.mode(),)* }
-            }
-
-            async fn place(&self, pool: &$crate::storage::bucket::Pool) -> $crate::storage::names::Place {
-                match self { $(Self::$variant(task) => task.place(pool).await,)* }
-            }
-
-            async fn plan(&self, pool: &$crate::storage::bucket::Pool, plan: &mut torc_txn::groups::Plan) -> Option<()> {
-                match self { $(Self::$variant(task) => task.plan(pool, plan).await,)* }
-            }
-
-            async fn run(&self, pool: &$crate::storage::bucket::Pool) -> $crate::protocol::error::Result<$crate::protocol::reply::Reply> {
-                // Otherwise each job's coroutine would be as large as the largest task's.
-                match self { $(Self::$variant(task) => Box::pin(task.run(pool)).await,)* }
-            }
-        }
-    };
-}
-pub(crate) use tasks;
+use crate::protocol::caller::{Attempt, Need, TableNames};
+use crate::tables::{self, Inventory, Restore};
 
 tasks! {
     Request {
-        Tables(crate::tables::Request),
+        Tables(tables::Request),
         Items(crate::items::Request),
-        Pages(crate::query_scan::Request),
+        QueryScan(crate::query_scan::Request),
         PartiQl(crate::partiql::Request),
         Streams(crate::streams::Request),
         Sweep(crate::sweep::Request),
@@ -133,5 +67,20 @@ impl Call {
             needs,
             may_be_stale,
         }
+    }
+}
+
+/// Asks for the visible tables and their global indexes as buckets, in the order of the tables' names. The body of its
+/// response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an index is named
+/// `ddb.Orders/by-date` and has the mode `index`.
+pub fn inventory(visible: Option<&[TableNames]>) -> Call {
+    let visible = visible.map(Vec::from);
+    Call::new(Request::Tables(tables::Request::Inventory(Inventory { visible })), None)
+}
+
+impl Restore {
+    /// Its replies are read by [`Response::of`](crate::dispatch::response::Response::of).
+    pub fn job(self) -> Job {
+        Call::new(Request::Tables(tables::Request::Restore(self)), None).job
     }
 }

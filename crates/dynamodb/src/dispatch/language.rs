@@ -8,9 +8,12 @@ use torc_txn::feed::Write;
 use torc_txn::groups::Plan;
 use torc_txn::{Job, Language, LanguageId, Name, Tx};
 
-use crate::dispatch::job::{Envelope, Task};
-use crate::protocol::reply::Outcome;
+use crate::command::Task;
+use crate::dispatch::attempts;
+use crate::dispatch::job::{Call, Envelope, Request};
+use crate::dispatch::response::Outcome;
 use crate::storage::bucket::Pool;
+use crate::sweep;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DynamoDb;
@@ -29,25 +32,25 @@ impl Language for DynamoDb {
         if let Some(Envelope { attempt, request }) = Envelope::of(job) {
             request.plan(&pool, &mut plan).await;
             if let Some(attempt) = attempt {
-                plan.read(crate::idempotency::records::name_of(&pool, &request, attempt).await);
+                plan.read(attempts::name_of(&pool, &request, attempt).await);
             }
         }
         plan
     }
 
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
-        crate::sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
+        sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
     }
 
     fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
-        crate::sweep::tasks::on_rescue(shared, id);
+        sweep::on_rescue(shared, id);
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
         let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
         let pool = Pool::new(tx);
         let (status, body) = match attempt.filter(|_| job.may_write()) {
-            Some(attempt) => crate::idempotency::records::once(&pool, &request, attempt).await,
+            Some(attempt) => attempts::once(&pool, &request, attempt).await,
             None => match pool.tx.operation(request.run(&pool)).await {
                 Ok(reply) => (200, reply),
                 Err(error) => (error.kind.status(), error.body()),
@@ -64,6 +67,8 @@ impl Language for DynamoDb {
     }
 
     async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        crate::sweep::piece(&Pool::new(tx)).await
+        let pool = Pool::new(tx);
+        let submit = |request| pool.tx.run_apart(Call::new(Request::Sweep(request), None).job);
+        sweep::piece(&pool, submit).await
     }
 }

@@ -4,9 +4,9 @@ use torc_txn::{Ending, Languages, Memory};
 
 use crate::dispatch::language::DynamoDb;
 use crate::dispatch::operations::{Operation, Plan};
+use crate::dispatch::response::Response;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::Result;
-use crate::protocol::reply::Response;
 
 #[derive(Debug)]
 pub struct InMemory(pub Memory);

@@ -1,39 +1,40 @@
 //! The table of operations, and the way from a request's body to its plan.
 
+use crate::command::Compile;
 use crate::dispatch::job::{Call, Request};
+use crate::dispatch::response::Response;
 use crate::dispatch::unsupported;
-use crate::items;
 use crate::limits::OTHER_JSON_VALUES_MAX;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::Result;
 use crate::protocol::json::{Json, Parsed};
-use crate::protocol::reply::{Reply, Response};
+use crate::protocol::reply::Reply;
 use crate::validation::{self, messages as validation_messages};
 use crate::value::messages as value_messages;
-
-/// What a request compiles to.
-pub(crate) enum Compiled {
-    /// It needs no table.
-    Reply(Reply),
-    Request(Request),
-}
-
-/// Checks what the model does not, in AWS's order. The JSON has the model's types and keeps its constraints.
-pub(crate) type Compile = fn(&Json<'_>, &Caller<'_>) -> Result<Compiled>;
-
-/// Each part of the crate lists its operations by name.
-const PARTS: &[&[(&str, Compile)]] = &[
-    crate::tables::OPERATIONS,
-    items::OPERATIONS,
-    crate::query_scan::OPERATIONS,
-    crate::partiql::OPERATIONS,
-    crate::streams::OPERATIONS,
-];
+use crate::{items, partiql, query_scan, streams, tables};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
     pub name: &'static str,
-    compile: Compile,
+    compiler: Compiler,
+}
+
+/// The function that compiles an operation's requests, by the folder that implements the operation.
+#[derive(Clone, Copy, Debug)]
+enum Compiler {
+    Tables(Compile<tables::Request>),
+    /// The operation needs no table, so the client's thread answers it.
+    Stub(Compile<Reply>),
+    Items(Compile<items::Request>),
+    QueryScan(Compile<query_scan::Request>),
+    PartiQl(Compile<partiql::Request>),
+    Streams(Compile<streams::Request>),
+}
+
+/// What a request compiles to.
+enum Compiled {
+    Reply(Reply),
+    Request(Request),
 }
 
 #[derive(Clone, Debug)]
@@ -45,13 +46,18 @@ pub enum Plan {
 impl Operation {
     /// All that are served.
     pub fn all() -> impl Iterator<Item = Self> {
-        (PARTS.iter().copied().flatten()).map(|&(name, compile)| Self { name, compile })
+        listed(tables::OPERATIONS, Compiler::Tables)
+            .chain(listed(tables::STUBS, Compiler::Stub))
+            .chain(listed(items::OPERATIONS, Compiler::Items))
+            .chain(listed(query_scan::OPERATIONS, Compiler::QueryScan))
+            .chain(listed(partiql::OPERATIONS, Compiler::PartiQl))
+            .chain(listed(streams::OPERATIONS, Compiler::Streams))
     }
 
     /// The operation that an `X-Amz-Target` names. The error for a refused one says what to use instead.
     pub fn of_target(target: &str) -> Result<Self> {
         let of_streams = target.strip_prefix("DynamoDBStreams_20120810.");
-        let of_streams = of_streams.filter(|name| crate::streams::OPERATIONS.iter().any(|known| known.0 == *name));
+        let of_streams = of_streams.filter(|name| streams::OPERATIONS.iter().any(|known| known.0 == *name));
         let name = of_streams.or(target.strip_prefix("DynamoDB_20120810."));
         let found = Self::all().find(|operation| Some(operation.name) == name);
         found.ok_or_else(|| unsupported::error(target))
@@ -64,7 +70,7 @@ impl Operation {
         if is_over(values) && is_over(values - items::put_by(&json).map(Json::count).sum::<usize>()) {
             return Err(validation_messages::too_many_other_values());
         }
-        let compiled = (self.compile)(&json, caller)?;
+        let compiled = self.compiler.compile(&json, caller)?;
         // What is too deep is usually an attribute value, whose error has come in its turn.
         if is_cut {
             return Err(value_messages::nested_too_deeply());
@@ -82,5 +88,73 @@ impl Operation {
             response.body.clear();
         }
         response
+    }
+}
+
+impl Compiler {
+    fn compile(self, json: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+        let request = match self {
+            Self::Stub(answer) => return answer(json, caller).map(Compiled::Reply),
+            Self::Tables(compile) => Request::Tables(compile(json, caller)?),
+            Self::Items(compile) => Request::Items(compile(json, caller)?),
+            Self::QueryScan(compile) => Request::QueryScan(compile(json, caller)?),
+            Self::PartiQl(compile) => Request::PartiQl(compile(json, caller)?),
+            Self::Streams(compile) => Request::Streams(compile(json, caller)?),
+        };
+        Ok(Compiled::Request(request))
+    }
+}
+
+fn listed<Output>(
+    list: &'static [(&'static str, Compile<Output>)],
+    compiler: impl Fn(Compile<Output>) -> Compiler,
+) -> impl Iterator<Item = Operation> {
+    list.iter().map(move |&(name, compile)| Operation {
+        name,
+        compiler: compiler(compile),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Operation;
+    use crate::protocol::error::ErrorKind;
+    use crate::validation;
+
+    #[test]
+    fn every_operation_that_is_served_has_a_model() {
+        for operation in Operation::all() {
+            assert!(validation::has_model(operation.name), "{}", operation.name);
+        }
+    }
+
+    #[test]
+    fn a_refused_operation_says_what_to_use_and_an_unknown_one_says_nothing() {
+        let error = |target| Operation::of_target(target).unwrap_err();
+        for (target, advice) in [
+            (
+                "DynamoDB_20120810.CreateBackup",
+                "Torc does not serve CreateBackup. Use `torc backup`",
+            ),
+            (
+                "DynamoDB_20120810.ImportTable",
+                "Torc does not serve ImportTable. Use `torc restore`",
+            ),
+        ] {
+            assert_eq!(error(target).kind, ErrorKind::UnknownOperation);
+            assert!(error(target).message.starts_with(advice), "{target}");
+        }
+        for target in [
+            "",
+            "GetItem",
+            "DynamoDB_20120810.Other",
+            "DynamoDB_20111205.GetItem",
+            "Other.CreateBackup",
+        ] {
+            assert_eq!(
+                (error(target).kind, &*error(target).message),
+                (ErrorKind::UnknownOperation, "")
+            );
+        }
     }
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::expression::condition::{self, Condition, Operand, Term, Test};
 use crate::expression::key_condition::KeyCondition;
+use crate::expression::messages;
 use crate::expression::operands::check_types;
+use crate::expression::parameters::{CONDITION, FILTER, KEY_CONDITION};
 use crate::expression::parser::{Node, Parsed, Parser};
 use crate::expression::path::{Path, Step, check_disjoint};
 use crate::expression::placeholders::Placeholders;
@@ -13,7 +15,6 @@ use crate::expression::projection::Projection;
 use crate::expression::reserved::is_reserved;
 use crate::expression::tokens::{Kind, Token};
 use crate::expression::update::{Action, Piece, Update};
-use crate::expression::{CONDITION, FILTER, KEY_CONDITION, messages};
 use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
 use crate::protocol::error::Result;
 use crate::value::Value;

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::expression::condition::{Condition, Operand, Term, Test};
 use crate::expression::key_condition::{KeyCondition, KeyTest};
+use crate::expression::messages;
+use crate::expression::parameters::{Expressions, Form};
 use crate::expression::path::Path;
 use crate::expression::projection::Projection;
 use crate::expression::update::{Action, Piece, Update};
-use crate::expression::{Expressions, Form, messages};
 use crate::limits::{KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;

@@ -1,9 +1,10 @@
 //! Errors of expressions and of the legacy parameters. `invalid` puts the member's name before those of an expression.
 
+use std::fmt::Display;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::expression::Path;
 use crate::limits::{
     CONDITION_OPERANDS_MAX, KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX, PARENTHESES_MAX, REPEATED_NAME_BYTES_MAX,
 };
@@ -166,7 +167,7 @@ pub(crate) fn path_too_deep(levels: usize) -> Error {
 }
 
 /// They `overlap` or `conflict`.
-pub(crate) fn paths_clash(verb: &str, one: &Path, two: &Path) -> Error {
+pub(crate) fn paths_clash(verb: &str, one: &impl Display, two: &impl Display) -> Error {
     Error::validation(format!(
         "Two document paths {verb} with each other; must remove or rewrite one of these paths; path one: {one}, \
          path two: {two}"
@@ -227,7 +228,7 @@ pub(crate) fn path_required(name: &str) -> Error {
     ))
 }
 
-pub(crate) fn same_operand(name: &str, path: &Path) -> Error {
+pub(crate) fn same_operand(name: &str, path: &impl Display) -> Error {
     Error::validation(format!(
         "The first operand must be distinct from the remaining operands for this operator or function; operator: \
          {name}, first operand: {path}"

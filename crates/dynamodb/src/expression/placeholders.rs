@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::expression::messages;
+use crate::expression::parameters::Form;
 use crate::expression::tokens::word_length;
-use crate::expression::{Form, messages};
 use crate::limits::{PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use super::path::Path;
+use crate::expression::path::Path;
 use crate::value::{Item, Value};
 
 /// The paths are sorted. It walks the item and searches them, so it costs little more than decoding that item did.

@@ -7,10 +7,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::expression::{
-    Action, CONDITION, Condition, Expressions, Form, KEY_CONDITION, Operand, PROJECTION, Path, Piece, Projection, Step,
-    Term, Test, UPDATE, Update,
-};
+use crate::expression::condition::{Condition, Operand, Term, Test};
+use crate::expression::parameters::{CONDITION, Expressions, Form, KEY_CONDITION, PROJECTION, UPDATE};
+use crate::expression::path::{Path, Step, check_disjoint};
+use crate::expression::projection::Projection;
+use crate::expression::update::{Action, Piece, Update};
 use crate::limits::{CONDITION_OPERANDS_MAX, ITEM_BYTES_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
@@ -195,9 +196,9 @@ proptest! {
 
     #[test]
     fn paths_are_refused_if_and_only_if_two_of_them_clash(paths in vec(paths(), 0..6)) {
-        let clash = |one: &Path, two: &Path| super::check_disjoint([one, two].into_iter()).is_err();
+        let clash = |one: &Path, two: &Path| check_disjoint([one, two].into_iter()).is_err();
         let any_two = (0..paths.len()).any(|at| paths[..at].iter().any(|earlier| clash(earlier, &paths[at])));
-        prop_assert_eq!(super::check_disjoint(paths.iter()).is_err(), any_two);
+        prop_assert_eq!(check_disjoint(paths.iter()).is_err(), any_two);
     }
 
     #[test]

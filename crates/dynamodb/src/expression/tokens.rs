@@ -1,6 +1,6 @@
 //! The tokens of all kinds of expressions. Any text has tokens: a stray character is one, which no grammar takes.
 
-use super::condition::Test;
+use crate::expression::condition::Test;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

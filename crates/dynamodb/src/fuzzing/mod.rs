@@ -12,10 +12,13 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use torc_txn::{Ending, Job, Languages, Replies};
 
+use crate::dispatch::language::DynamoDb;
+use crate::dispatch::memory::InMemory;
+use crate::dispatch::operations::{Operation, Plan};
+use crate::dispatch::response::Response;
+use crate::fuzzing::edits::Dice;
+use crate::fuzzing::samples::{CALLER, SAMPLES, Sample};
 use crate::value::{StoredItem, write_item};
-use crate::{DynamoDb, InMemory, Operation, Plan, Response};
-use edits::Dice;
-use samples::{CALLER, SAMPLES, Sample};
 
 /// Stands for the leader's limit on a job's time.
 const STEPS_MAX: usize = 2_000;

@@ -8,7 +8,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use torc_txn::{Job, Name};
 
-use crate::{Caller, InMemory, Response};
+use crate::dispatch::memory::InMemory;
+use crate::dispatch::response::Response;
+use crate::protocol::caller::Caller;
 
 pub(super) const CALLER: Caller<'static> = Caller {
     access_key: "key",

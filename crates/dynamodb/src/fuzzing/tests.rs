@@ -1,8 +1,8 @@
 //! The fuzz targets on seeded bytes, and the golden bytes of the samples.
 
-use crate::Operation;
+use crate::dispatch::operations::Operation;
 use crate::fuzzing::samples::{self, SAMPLES};
-use crate::protocol::caller::fingerprint;
+use crate::protocol::fingerprint::fingerprint;
 
 const SEEDS: u64 = 300;
 
@@ -90,7 +90,7 @@ fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u
 /// Nodes of two releases serve side by side during an upgrade.
 #[test]
 fn jobs_keep_their_bytes() {
-    let inventory = crate::inventory(None).job;
+    let inventory = crate::dispatch::job::inventory(None).job;
     let jobs = (SAMPLES.jobs.iter()).map(|(index, job)| (SAMPLES.requests[*index].operation.clone(), job));
     let jobs = jobs.chain([("inventory".into(), &inventory)]);
     assert_golden(

@@ -1,6 +1,6 @@
 //! Keeps global indexes up to date in a split pool. A write that can't reach an entry's slot queues the entry's name in
 //! the item's slot. A *delivery* locks both, and makes the entry what the item then calls for. So deliveries need no
-//! order, can be repeated, and a split moves the queue with the items. A [repair](super::repair) also queues in the
+//! order, can be repeated, and a split moves the queue with the items. A repair (`sweep::repair`) also queues in the
 //! entry's slot, and the two slots then change places in the name.
 //!
 //! ```text
@@ -18,16 +18,17 @@ use torc_txn::groups::Plan;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{end_of, is_name};
 
-use crate::dispatch::job::{Mode, Task};
-use crate::items::write::entry;
+use crate::command::{Mode, Task};
+use crate::indexes::entries::entry;
 use crate::mutants::{Mutant, active};
-use crate::protocol::caller::{Need, fingerprint};
+use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
+use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, BACKFILL_QUEUE, Number, Slot, WRITE_QUEUE};
 use crate::storage::schema::{Scope, Table};
-use crate::sweep::{RETRY_MS, Request, TURN_BYTES, page, peek, table_of};
+use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, table_of};
 use crate::value::StoredItem;
 
 /// A delivery locks two slots for each.
@@ -86,7 +87,7 @@ pub(crate) async fn set_or_queue(
 }
 
 /// For a group that has an entry, and can't see whether its item still calls for it.
-pub(super) fn queue_at_entry(pool: &Pool, item: &Name, entry: &Name) {
+pub(crate) fn queue_at_entry(pool: &Pool, item: &Name, entry: &Name) {
     enqueue(pool, item, entry, BACKFILL_QUEUE, (Slot::of(entry), Slot::of(item)));
 }
 
@@ -228,7 +229,7 @@ impl Queues {
 }
 
 /// A job has written or deleted a record of a queue. True if the next delivery is due at once.
-pub(super) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
+pub(crate) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
     let queues = pool.tx.memo::<RefCell<Queues>>();
     let mut queues = queues.borrow_mut();
     queues.note(name, is_there);
@@ -240,7 +241,7 @@ pub(super) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bo
 }
 
 /// A restore may have brought queues with the table.
-pub(super) fn on_schema(pool: &Pool, name: &[u8], record: &Bytes) {
+pub(crate) fn on_schema(pool: &Pool, name: &[u8], record: &Bytes) {
     let table = str::from_utf8(names::rest(name)).ok();
     if let Some(table) = table.and_then(|table| pool.decode_schema(table, record).ok()) {
         let queues = pool.tx.memo::<RefCell<Queues>>();
@@ -255,7 +256,7 @@ pub(crate) fn may_have_some(pool: &Pool) -> bool {
 }
 
 /// How many entries of the index's backfill are queued in this group; `None` if that is not known yet.
-pub(super) fn of_backfill(pool: &Pool, index: Number) -> Option<usize> {
+pub(crate) fn of_backfill(pool: &Pool, index: Number) -> Option<usize> {
     let queues = pool.tx.memo::<RefCell<Queues>>();
     let queues = queues.borrow();
     let is_known = queues.knows_indexes && !queues.unsearched.contains_key(&index);
@@ -263,7 +264,7 @@ pub(super) fn of_backfill(pool: &Pool, index: Number) -> Option<usize> {
 }
 
 /// Delivers what lies within the group, and asks for a transaction for the rest. True if more is due at once.
-pub(super) async fn turn(pool: &Pool) -> bool {
+pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
     let (queues, now_ms) = (pool.tx.memo::<RefCell<Queues>>(), pool.tx.moment().time_ms);
     let is_searching = search(pool, &queues).await;
     if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
@@ -311,7 +312,7 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     // Damage in another group's item can't be seen from here, and must not hold up the entries of this group's writes.
     let (own, foreign) = (apart.into_iter()).partition(|queued| Slot::of(&queued.name) == Slot::of(&queued.item));
     for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
-        Request::Deliver(Delivery(delivery)).run_apart(pool);
+        submit(Delivery(delivery));
     }
     is_searching
 }

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::expression::{Expressions, Form, Projection};
 use crate::items::capacity::{Detail, read_units};
 use crate::items::get::{self, fetch};
+use crate::items::table_name::TableName;
 use crate::items::usage::Usage;
-use crate::items::{Request, TableName, keys, messages};
+use crate::items::{keys, messages};
 use crate::limits::{BATCH_READ_BYTES_MAX, BATCH_READS_MAX, JOB_MARGIN_BYTES, PAGE_WORK_MAX};
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::{Plain, Reply};
@@ -44,7 +44,7 @@ struct Given {
     attributes: Option<Vec<String>>,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<BatchGet> {
     let tables = request.map("RequestItems").unwrap_or_default().iter();
     let parts = tables.map(|(table, reads)| Part::of(table, reads));
     let batch = BatchGet {
@@ -52,7 +52,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         capacity: Detail::of(request),
     };
     batch.check_length()?;
-    Request::BatchGet(batch).compiled()
+    Ok(batch)
 }
 
 impl Part {

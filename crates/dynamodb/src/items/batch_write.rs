@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::items::action::check_size;
 use crate::items::keys::{self, Source};
-use crate::items::usage::Usage;
+use crate::items::messages;
+use crate::items::table_name::TableName;
+use crate::items::usage::{Usage, Wanted};
 use crate::items::write::{Change, Image, needs_old_attributes};
-use crate::items::{Request, TableName, Wanted, messages};
 use crate::limits::{BATCH_WRITES_MAX, JOB_MARGIN_BYTES};
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -51,7 +51,7 @@ struct Checked<'a> {
     request: &'a WriteRequest,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<BatchWrite> {
     let mut parts = Vec::new();
     for (table, writes) in request.map("RequestItems").unwrap_or_default() {
         let writes = writes.as_list().unwrap_or_default().iter().map(WriteRequest::of);
@@ -60,7 +60,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
     let wanted = Wanted::of(request);
     let batch = BatchWrite { parts, wanted };
     batch.check_length()?;
-    Request::BatchWrite(batch).compiled()
+    Ok(batch)
 }
 
 impl WriteRequest {

@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::expression::{Expressions, Form, Projection};
 use crate::items::action::attributes;
 use crate::items::capacity::{Consumed, Detail, read_units};
-use crate::items::{Request, TableName, keys};
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::items::keys;
+use crate::items::table_name::TableName;
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -46,13 +46,13 @@ impl Read {
     }
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<Get> {
     let get = Get {
         read: Read::of(request)?,
         is_consistent: request.bool("ConsistentRead") == Some(true),
         capacity: Detail::of(request),
     };
-    Request::Get(get).compiled()
+    Ok(get)
 }
 
 /// The size of the whole item, and what the projection leaves of it.

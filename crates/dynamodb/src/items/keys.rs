@@ -3,23 +3,12 @@
 use torc_txn::Name;
 
 use crate::items::messages;
-use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use crate::limits::PARTITION_KEY_BYTES_MAX;
 use crate::protocol::error::{Error, Result};
+use crate::storage::key_check::{Fault, fault};
 use crate::storage::names::{Hash, Place};
-use crate::storage::schema::{Index, KeyAttribute, Keys, Table};
+use crate::storage::schema::{Index, KeyAttribute, Table};
 use crate::value::{Item, Value};
-
-/// Why a value can't be a key.
-#[derive(Clone, Copy)]
-enum Fault<'a> {
-    Type(&'a Value),
-    Empty,
-    /// With the attributes before it in its half of the key.
-    Length {
-        bytes: usize,
-        bytes_max: usize,
-    },
-}
 
 /// Where the values of an index's keys come from. AWS has other texts for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,15 +67,10 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     }
 }
 
-/// The place of an item or a key, for [`Task::place`](crate::dispatch::job::Task::place).
+/// The place of an item or a key, for [`Task::place`](crate::command::Task::place).
 pub(crate) fn place(table: &Table, item: &Item) -> Place {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
     Hash::of(table.salt, values).place()
-}
-
-/// True if none of the item's values is unfit for a key of this index.
-pub(super) fn fits(index: &Index, item: &Item) -> bool {
-    fault(&index.keys, |name| item.get(name)).is_none()
 }
 
 /// Checks the values that there are for the keys of these indexes. The error names the first index by the alphabet.
@@ -111,25 +95,4 @@ fn index_error(index: &Index, key: &KeyAttribute, fault: Fault<'_>, source: Sour
         (Fault::Length { .. }, Source::Update) => messages::index_key_updated_too_long(),
         (Fault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
     }
-}
-
-/// The first fault. A missing attribute is none.
-fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<(&'a KeyAttribute, Fault<'a>)> {
-    for (half, bytes_max) in [
-        (&keys.partition, PARTITION_KEY_BYTES_MAX),
-        (&keys.sort, SORT_KEY_BYTES_MAX),
-    ] {
-        let mut bytes = 0;
-        for (key, value) in half.iter().filter_map(|key| Some((key, value(&key.name)?))) {
-            bytes += value.size();
-            if value.scalar() != Some(key.scalar) {
-                return Some((key, Fault::Type(value)));
-            } else if value.size() == 0 {
-                return Some((key, Fault::Empty));
-            } else if bytes > bytes_max {
-                return Some((key, Fault::Length { bytes, bytes_max }));
-            }
-        }
-    }
-    None
 }

@@ -170,8 +170,3 @@ pub(crate) fn transaction_cancelled(codes: &[&str]) -> Error {
     let text = format!("Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]");
     Error::new(ErrorKind::TransactionCanceled, text)
 }
-
-pub(crate) fn token_reused() -> Error {
-    let text = "Specified idempotent token was used with different request parameters within the idempotency window";
-    Error::new(ErrorKind::IdempotentParameterMismatch, text)
-}

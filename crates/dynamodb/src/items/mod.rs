@@ -19,20 +19,26 @@ pub(crate) use get::{Read, fetch};
 pub(crate) use table_name::TableName;
 pub(crate) use usage::{Usage, Wanted};
 
-use crate::dispatch::job::{self, tasks};
-use crate::dispatch::operations::{Compile, Compiled};
-use crate::protocol::error::Result;
+use crate::command::{Compile, tasks};
 use crate::protocol::json::Json;
 
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
-    ("GetItem", get::compile),
-    ("PutItem", single::compile_put),
-    ("UpdateItem", single::compile_update),
-    ("DeleteItem", single::compile_delete),
-    ("BatchGetItem", batch_get::compile),
-    ("BatchWriteItem", batch_write::compile),
-    ("TransactGetItems", transact::compile_reads),
-    ("TransactWriteItems", transact::compile_writes),
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("GetItem", |json, _| get::compile(json).map(Request::Get)),
+    ("PutItem", |json, _| single::compile_put(json).map(Request::Write)),
+    ("UpdateItem", |json, _| single::compile_update(json).map(Request::Write)),
+    ("DeleteItem", |json, _| single::compile_delete(json).map(Request::Write)),
+    ("BatchGetItem", |json, _| {
+        batch_get::compile(json).map(Request::BatchGet)
+    }),
+    ("BatchWriteItem", |json, _| {
+        batch_write::compile(json).map(Request::BatchWrite)
+    }),
+    ("TransactGetItems", |json, _| {
+        transact::compile_reads(json).map(Request::TransactGet)
+    }),
+    ("TransactWriteItems", |json, caller| {
+        transact::compile_writes(json, caller).map(Request::TransactWrite)
+    }),
 ];
 
 tasks! {
@@ -43,12 +49,6 @@ tasks! {
         BatchWrite(batch_write::BatchWrite),
         TransactGet(transact::TransactGet),
         TransactWrite(transact::TransactWrite),
-    }
-}
-
-impl Request {
-    fn compiled(self) -> Result<Compiled> {
-        Ok(Compiled::Request(job::Request::Items(self)))
     }
 }
 

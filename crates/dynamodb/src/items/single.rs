@@ -3,13 +3,14 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::expression::{Expressions, Form};
-use crate::items::action::attributes;
+use crate::items::action::{Action, Write, Written, attributes};
 use crate::items::capacity::Consumed;
-use crate::items::{Action, Request, TableName, Wanted, Write, Written, keys, messages};
-use crate::protocol::caller::{Caller, Need};
+use crate::items::table_name::TableName;
+use crate::items::usage::Wanted;
+use crate::items::{keys, messages};
+use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -43,19 +44,19 @@ pub(super) enum Verb {
     Check,
 }
 
-pub(super) fn compile_put(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile_put(request: &Json<'_>) -> Result<SingleWrite> {
     compile(request, Verb::Put)
 }
 
-pub(super) fn compile_update(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile_update(request: &Json<'_>) -> Result<SingleWrite> {
     compile(request, Verb::Update)
 }
 
-pub(super) fn compile_delete(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile_delete(request: &Json<'_>) -> Result<SingleWrite> {
     compile(request, Verb::Delete)
 }
 
-fn compile(request: &Json<'_>, verb: Verb) -> Result<Compiled> {
+fn compile(request: &Json<'_>, verb: Verb) -> Result<SingleWrite> {
     let returns = match request.text("ReturnValues") {
         Some("ALL_OLD") => Returns::AllOld,
         Some("ALL_NEW") => Returns::AllNew,
@@ -66,7 +67,7 @@ fn compile(request: &Json<'_>, verb: Verb) -> Result<Compiled> {
     let write = verb.read(request, returns).map_err(messages::of_single_write)?;
     write.action.check_size()?;
     let wanted = Wanted::of(request);
-    Request::Write(SingleWrite { write, returns, wanted }).compiled()
+    Ok(SingleWrite { write, returns, wanted })
 }
 
 impl Verb {

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
-use crate::idempotency::records::Token;
+use crate::command::{Mode, Task};
+use crate::idempotency::token::Token;
+use crate::items::action::{Failure, Write};
 use crate::items::capacity::{Detail, Use, read_units};
-use crate::items::get::fetch;
+use crate::items::get::{Read, fetch};
 use crate::items::single::Verb;
-use crate::items::usage::Usage;
-use crate::items::{Failure, Read, Request, Wanted, Write, keys, messages};
+use crate::items::usage::{Usage, Wanted};
+use crate::items::{keys, messages};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::{Access, Caller, Need};
@@ -47,14 +47,14 @@ pub(crate) struct TransactWrite {
     token: Option<Token>,
 }
 
-pub(super) fn compile_reads(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile_reads(request: &Json<'_>) -> Result<TransactGet> {
     let actions = request.list("TransactItems").unwrap_or_default().iter();
     let reads = actions.map(|action| Read::of(action.get("Get").unwrap_or(&Json::Null)));
     let (reads, capacity) = (reads.collect::<Result<_>>()?, Detail::of(request));
-    Request::TransactGet(TransactGet { reads, capacity }).compiled()
+    Ok(TransactGet { reads, capacity })
 }
 
-pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<TransactWrite> {
     let (mut writes, mut bytes) = (Vec::new(), 0);
     for action in request.list("TransactItems").unwrap_or_default() {
         let mut given = VERBS.iter().filter_map(|(name, verb)| Some((action.get(name)?, verb)));
@@ -76,7 +76,7 @@ pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<
     }
     let wanted = Wanted::of(request);
     let token = Token::of(request, caller, &(&writes, wanted));
-    Request::TransactWrite(TransactWrite { writes, wanted, token }).compiled()
+    Ok(TransactWrite { writes, wanted, token })
 }
 
 /// Each read's item, and `ConsumedCapacity`. TransactGetItems leaves out an item of which the projection leaves

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::items::TableName;
 use crate::items::capacity::{Consumed, Detail, Use};
+use crate::items::table_name::TableName;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;

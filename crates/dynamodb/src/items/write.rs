@@ -3,6 +3,7 @@
 use torc_txn::Name;
 use torc_txn::limits::ITEM_BYTES;
 
+use crate::indexes::entries::{Entry, entry, entry_name};
 use crate::indexes::queues;
 use crate::items::capacity::{Consumed, write_units};
 use crate::items::keys::{self, Source};
@@ -14,15 +15,12 @@ use crate::protocol::job_errors;
 use crate::storage::bucket::Pool;
 use crate::storage::names;
 use crate::storage::schema::{Index, Projected, Scope, Table};
-use crate::storage::work::{PASSED_BYTE_NS, VISIT_NS};
 use crate::streams::{self, Cause};
-use crate::ttl::records as ttl;
+use crate::ttl;
 use crate::value::{Item, StoredItem, messages as value_messages};
 
 /// More than the names and values of an item's keys.
 const KEYS_BYTES_MAX: usize = 4 << 10;
-
-type Entry = (Name, StoredItem);
 
 /// An item before or after a write.
 #[derive(Clone, Copy)]
@@ -63,23 +61,6 @@ pub(crate) async fn delete(
     let cause = Cause::Expiry;
     Change { cause, ..change }.apply(pool, &mut Consumed::default()).await;
     Ok(())
-}
-
-/// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
-/// that can't be such a key.
-pub(crate) async fn entry(pool: &Pool, table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
-    let name = entry_name(table, index, item, item_name)?;
-    let held = StoredItem::part_of(item, |name| table.projects(index, name));
-    let included = match &index.projected {
-        Projected::Include(names) => names.len(),
-        Projected::All | Projected::KeysOnly => 0,
-    };
-    (pool.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
-    Some((name, held))
-}
-
-fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
-    keys::fits(index, item).then(|| table.entry_name(index, item, item_name))?
 }
 
 pub(super) fn needs_old_attributes(table: &Table) -> bool {

@@ -7,14 +7,13 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::items::capacity::{Consumed, Detail, read_units};
 use crate::items::{Failure, Read, TableName, Usage, Write, fetch, keys, messages as item_messages};
 use crate::limits::BATCH_WRITES_MAX;
 use crate::partiql::statement::{Statement, Verb, mode_of};
-use crate::partiql::{Request, grammar, item, messages, select};
-use crate::protocol::caller::{Caller, Need};
+use crate::partiql::{grammar, item, messages, select};
+use crate::protocol::caller::Need;
 use crate::protocol::error::{Error, ErrorKind, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -44,7 +43,7 @@ enum Operation {
     Write(Write),
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<Batch> {
     let mut statements = Vec::new();
     for member in request.list("Statements").unwrap_or_default() {
         statements.push(match grammar::read(member) {
@@ -55,7 +54,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         });
     }
     let detail = Detail::of(request);
-    Request::Batch(Batch { statements, detail }).compiled()
+    Ok(Batch { statements, detail })
 }
 
 impl Task for Batch {

@@ -11,13 +11,14 @@ use std::collections::BTreeSet;
 
 use crate::expression::{Path, Step};
 use crate::partiql::parser::{Kind, Node, Parser};
+use crate::partiql::position::Position;
 use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
-use crate::partiql::tokens::{Position, Token};
+use crate::partiql::tokens::Token;
 use crate::partiql::update::{self, Change};
 use crate::partiql::{condition, literals, messages};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::validation::arn::is_name;
+use crate::protocol::table_names::is_table_name;
 use crate::value::{StoredItem, Value};
 
 const NO_PATH: &str = "Expected identifier for simple path";
@@ -214,7 +215,7 @@ fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<Stri
         _ if source.has_alias => Err(messages::alias()),
         names if names.iter().any(String::is_empty) => Err(messages::empty_path_component()),
         [_, _, ..] if matches!(verb, VerbClause::Insert(_)) => Err(messages::insert_into_index(source.at)),
-        [table, index @ ..] if index.len() <= 1 && is_name(table) => Ok((table.clone(), index.first().cloned())),
+        [table, index @ ..] if index.len() <= 1 && is_table_name(table) => Ok((table.clone(), index.first().cloned())),
         [_] | [_, _] => Err(messages::table_name()),
         _ => Err(messages::source_too_long()),
     }

@@ -129,7 +129,7 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
     (!modified.is_empty()).then(|| StoredItem::new(&modified))
 }
 
-/// For [`Task::place`](crate::dispatch::job::Task::place).
+/// For [`Task::place`](crate::command::Task::place).
 pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
     let place = async {
         let statement = statement?;
@@ -143,7 +143,7 @@ pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
     place.await.unwrap_or_default()
 }
 
-/// For [`Task::plan`](crate::dispatch::job::Task::plan).
+/// For [`Task::plan`](crate::command::Task::plan).
 pub(super) async fn plan(pool: &Pool, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
     pool.spend(statement.work_ns()).await;
     let table = pool.table(&statement.table).await.ok()?;

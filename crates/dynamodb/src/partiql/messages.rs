@@ -1,7 +1,7 @@
 //! Errors of PartiQL statements. Those under the last heading have Torc's own words.
 
 use crate::limits::STATEMENT_NESTING_MAX;
-use crate::partiql::Position;
+use crate::partiql::position::Position;
 use crate::protocol::error::{Error, ErrorKind};
 
 // The text of a statement.

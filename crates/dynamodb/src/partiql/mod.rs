@@ -15,6 +15,7 @@ mod literals;
 mod messages;
 mod next_token;
 mod parser;
+mod position;
 mod select;
 mod select_plan;
 mod single;
@@ -23,16 +24,16 @@ mod tokens;
 mod transaction;
 mod update;
 
-pub(crate) use tokens::Position;
+use crate::command::{Compile, tasks};
 
-use crate::dispatch::job::{self, tasks};
-use crate::dispatch::operations::{Compile, Compiled};
-use crate::protocol::error::Result;
-
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
-    ("ExecuteStatement", single::compile),
-    ("BatchExecuteStatement", batch::compile),
-    ("ExecuteTransaction", transaction::compile),
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("ExecuteStatement", |json, _| single::compile(json).map(Request::Single)),
+    ("BatchExecuteStatement", |json, _| {
+        batch::compile(json).map(Request::Batch)
+    }),
+    ("ExecuteTransaction", |json, caller| {
+        transaction::compile(json, caller).map(Request::Transaction)
+    }),
 ];
 
 tasks! {
@@ -40,11 +41,5 @@ tasks! {
         Single(single::Single),
         Batch(batch::Batch),
         Transaction(transaction::Transaction),
-    }
-}
-
-impl Request {
-    fn compiled(self) -> Result<Compiled> {
-        Ok(Compiled::Request(job::Request::PartiQl(self)))
     }
 }

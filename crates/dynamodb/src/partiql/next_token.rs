@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::partiql::messages;
 use crate::partiql::statement::Statement;
-use crate::protocol::caller::fingerprint;
 use crate::protocol::error::Result;
+use crate::protocol::fingerprint::fingerprint;
 
 const VERSION: u8 = 1;
 

@@ -4,7 +4,8 @@
 use crate::expression::{Path, Step, messages as expression_messages};
 use crate::limits::{OPERATORS_MAX, STATEMENT_NESTING_MAX};
 use crate::partiql::messages;
-use crate::partiql::tokens::{Position, Token, tokenize};
+use crate::partiql::position::Position;
+use crate::partiql::tokens::{Token, tokenize};
 use crate::protocol::error::{Error, Result};
 use crate::value::Value;
 

@@ -3,14 +3,13 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::items::capacity::{Consumed, Detail};
 use crate::partiql::next_token::NextToken;
 use crate::partiql::select::{self, Paging};
 use crate::partiql::statement::{Statement, Verb, mode_of};
-use crate::partiql::{Request, grammar, item, messages};
-use crate::protocol::caller::{Caller, Need};
+use crate::partiql::{grammar, item, messages};
+use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -26,7 +25,7 @@ pub(crate) struct Single {
     detail: Detail,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
     let statement = grammar::read(request)?;
     if statement.verb == Verb::Exists {
         return Err(messages::exists_outside_transaction());
@@ -36,13 +35,12 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         .map(|text| NextToken::read(text, &statement))
         .transpose()?;
     let (limit, detail) = (limit_of(request), Detail::of(request));
-    Request::Single(Single {
+    Ok(Single {
         statement,
         limit,
         token,
         detail,
     })
-    .compiled()
 }
 
 impl Task for Single {

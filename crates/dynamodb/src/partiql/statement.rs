@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatch::job::Mode;
+use crate::command::Mode;
 use crate::expression::{Condition, Path, Term, Test, Update};
 use crate::limits::{PARTITION_KEY_BYTES_MAX, STATEMENT_BRANCHES_MAX};
 use crate::protocol::caller::{Access, Need};

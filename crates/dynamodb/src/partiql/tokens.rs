@@ -1,8 +1,7 @@
 //! The tokens of a statement.
 
-use std::fmt;
-
 use crate::partiql::messages;
+use crate::partiql::position::Position;
 use crate::protocol::error::Result;
 
 /// Those of two characters first.
@@ -79,20 +78,6 @@ pub(super) enum Token<'a> {
     Number(&'a str),
     Symbol(&'static str),
     End,
-}
-
-/// Where a token stands, in characters from 1 on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    line: usize,
-    column: usize,
-    length: usize,
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}:{}:{}", self.line, self.column, self.length)
-    }
 }
 
 /// The last token is `End`.

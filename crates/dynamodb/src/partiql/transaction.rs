@@ -3,14 +3,13 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
-use crate::idempotency::records::Token;
+use crate::command::{Mode, Task};
+use crate::idempotency::token::Token;
 use crate::items::capacity::Detail;
 use crate::items::{Failure, Read, Wanted, Write, messages as item_messages, transact};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
 use crate::partiql::statement::{Statement, mode_of};
-use crate::partiql::{Request, grammar, item, messages};
+use crate::partiql::{grammar, item, messages};
 use crate::protocol::caller::{Caller, Need};
 use crate::protocol::error::{ErrorKind, Result};
 use crate::protocol::json::Json;
@@ -33,7 +32,7 @@ struct Operations {
     writes: Vec<Write>,
 }
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Transaction> {
     let members = request
         .list("TransactStatements")
         .unwrap_or_default()
@@ -46,12 +45,11 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         return Err(item_messages::transaction_too_large(bytes));
     }
     let token = Token::of(request, caller, &(&statements, detail));
-    Request::Transaction(Transaction {
+    Ok(Transaction {
         statements,
         detail,
         token,
     })
-    .compiled()
 }
 
 impl Task for Transaction {

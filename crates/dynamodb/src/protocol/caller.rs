@@ -1,9 +1,8 @@
 //! What the port knows of a request beside its body, and what a request needs of its caller's grants.
 
-use std::hash::Hasher;
-
 use serde::{Deserialize, Serialize};
-use siphasher::sip128::{Hasher128, SipHasher13};
+
+use crate::protocol::fingerprint::fingerprint;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Caller<'a> {
@@ -34,16 +33,6 @@ impl Attempt {
         let id = fingerprint(&[access_key.as_bytes(), invocation_id, operation.as_bytes(), body]);
         Self { id, number }
     }
-}
-
-/// A hash that all nodes and releases agree on.
-pub(crate) fn fingerprint(parts: &[&[u8]]) -> [u8; 16] {
-    let mut hasher = SipHasher13::new();
-    for part in parts {
-        hasher.write(&(part.len() as u64).to_le_bytes());
-        hasher.write(part);
-    }
-    hasher.finish128().as_bytes()
 }
 
 /// One table, or all whose names begin with the text.

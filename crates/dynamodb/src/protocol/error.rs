@@ -1,6 +1,7 @@
 //! DynamoDB's errors. SDKs choose an exception, and whether to retry, by type and status.
 
-use crate::protocol::messages;
+use std::borrow::Cow;
+
 use crate::protocol::reply::Reply;
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -102,7 +103,7 @@ impl Error {
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let (mut message, members) = (message.into(), Reply::new());
         if message.len() > MESSAGE_BYTES_MAX {
-            message = messages::shortened(&message, MESSAGE_BYTES_MAX).into();
+            message = shortened(&message, MESSAGE_BYTES_MAX).into();
         }
         Self { kind, message, members }
     }
@@ -123,8 +124,10 @@ impl Error {
     }
 }
 
-impl From<torc_txn::Error> for Error {
-    fn from(error: torc_txn::Error) -> Self {
-        messages::jobs::refused(error)
+pub(crate) fn shortened(text: &str, bytes_max: usize) -> Cow<'_, str> {
+    if text.len() <= bytes_max {
+        return text.into();
     }
+    let end = (0..=bytes_max).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    format!("{}...", &text[..end]).into()
 }

@@ -35,7 +35,7 @@ pub(crate) fn unreadable_reply() -> Error {
 }
 
 /// A job that the database has ended.
-pub(crate) fn refused(error: torc_txn::Error) -> Error {
+fn refused(error: torc_txn::Error) -> Error {
     use torc_txn::Error as Cause;
     match error {
         Cause::WritesTooLarge { bytes_max } => Error::validation(format!(
@@ -53,5 +53,11 @@ pub(crate) fn refused(error: torc_txn::Error) -> Error {
             "The leader cannot read the request, and nothing was written; see `torc status` and the nodes' logs",
         ),
         _ => damaged(),
+    }
+}
+
+impl From<torc_txn::Error> for Error {
+    fn from(error: torc_txn::Error) -> Self {
+        refused(error)
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use crate::limits::{JSON_VALUES_MAX, NESTING_MAX};
-use crate::validation::messages;
+use crate::protocol::{error, messages};
 
 /// Each level of an attribute value takes two of JSON, and a request wraps it in fewer than ten.
 const DEPTH_MAX: usize = 2 * NESTING_MAX + 16;
@@ -34,7 +34,7 @@ pub(crate) struct Parsed<'a> {
 }
 
 impl<'a> Json<'a> {
-    pub(crate) fn parse(body: &'a [u8]) -> crate::protocol::error::Result<Parsed<'a>> {
+    pub(crate) fn parse(body: &'a [u8]) -> error::Result<Parsed<'a>> {
         // Checking the whole body at once is faster than checking each string.
         let body = str::from_utf8(body).map_err(|_| messages::not_json())?;
         let (mut from, tally) = (serde_json::Deserializer::from_str(body), Tally::default());

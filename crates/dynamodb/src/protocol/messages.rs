@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use crate::protocol::error::Error;
+use crate::limits::JSON_VALUES_MAX;
+use crate::protocol::error::{Error, ErrorKind, shortened};
 
 /// How much of a request's text an error repeats.
 pub(crate) const QUOTE_BYTES_MAX: usize = 2_048;
@@ -12,15 +13,21 @@ pub(crate) fn excerpt(text: &str) -> Cow<'_, str> {
     shortened(text, QUOTE_BYTES_MAX)
 }
 
-pub(crate) fn shortened(text: &str, bytes_max: usize) -> Cow<'_, str> {
-    if text.len() <= bytes_max {
-        return text.into();
-    }
-    let end = (0..=bytes_max).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
-    format!("{}...", &text[..end]).into()
-}
-
 /// The commonest beginning.
 pub(crate) fn invalid_parameter(what: impl std::fmt::Display) -> Error {
     Error::validation(format!("One or more parameter values were invalid: {what}"))
+}
+
+pub(crate) fn too_many_values() -> Error {
+    Error::validation(format!(
+        "The request has more than {JSON_VALUES_MAX} JSON values; split it"
+    ))
+}
+
+pub(crate) fn serialization(text: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Serialization, text)
+}
+
+pub(crate) fn not_json() -> Error {
+    serialization("")
 }

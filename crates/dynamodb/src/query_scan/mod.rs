@@ -12,10 +12,12 @@ mod start_key;
 
 pub(crate) use request::limit_of;
 
-use crate::dispatch::job::tasks;
-use crate::dispatch::operations::Compile;
+use crate::command::{Compile, tasks};
 
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[("Query", query::compile), ("Scan", scan::compile)];
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("Query", |json, _| query::compile(json).map(Request::Query)),
+    ("Scan", |json, _| scan::compile(json).map(Request::Scan)),
+];
 
 tasks! {
     Request {

@@ -4,11 +4,10 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{self, Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::expression::messages::no_key_condition;
 use crate::expression::{Condition, Expressions, Form, KeyCondition, KeyTest};
-use crate::protocol::caller::{Caller, Need};
+use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -16,7 +15,7 @@ use crate::query_scan::key_condition::Selection;
 use crate::query_scan::request::PageRequest;
 use crate::query_scan::source::Source;
 use crate::query_scan::span::Span;
-use crate::query_scan::{Request, messages, start_key};
+use crate::query_scan::{messages, start_key};
 use crate::storage::bucket::Pool;
 use crate::value::Item;
 
@@ -29,7 +28,7 @@ pub(crate) struct Query {
     has_legacy_filter: bool,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<Query> {
     Expressions::check_styles(request, Form::Query)?;
     let start = start_key::of_request(request)?;
     let mut expressions = Expressions::read(request, Form::Query)?;
@@ -40,7 +39,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         is_backwards: request.bool("ScanIndexForward") == Some(false),
         has_legacy_filter: request.has("QueryFilter"),
     };
-    Ok(Compiled::Request(job::Request::Pages(Request::Query(query))))
+    Ok(query)
 }
 
 impl Task for Query {

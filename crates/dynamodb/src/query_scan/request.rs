@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
 
-use crate::dispatch::job::Mode;
+use crate::command::Mode;
 use crate::expression::{Condition, Expressions, Path, Projection};
 use crate::items::capacity::Detail;
 use crate::items::{TableName, messages as item_messages};

@@ -4,18 +4,17 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
 use torc_txn::groups::Plan;
 
-use crate::dispatch::job::{self, Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::expression::{Expressions, Form};
 use crate::items::messages as item_messages;
-use crate::protocol::caller::{Caller, Need};
+use crate::protocol::caller::Need;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::query_scan::request::PageRequest;
 use crate::query_scan::source::Source;
 use crate::query_scan::span::Span;
-use crate::query_scan::{Request, messages, start_key};
+use crate::query_scan::{messages, start_key};
 use crate::storage::bucket::Pool;
 use crate::storage::schema::KeyAttribute;
 use crate::value::Item;
@@ -27,7 +26,7 @@ pub(crate) struct Scan {
     total_segments: u32,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<Scan> {
     Expressions::check_styles(request, Form::Scan)?;
     let start = start_key::of_request(request)?;
     let (segment, total_segments) = match (request.integer("Segment"), request.integer("TotalSegments")) {
@@ -43,7 +42,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         segment,
         total_segments,
     };
-    Ok(Compiled::Request(job::Request::Pages(Request::Scan(scan))))
+    Ok(scan)
 }
 
 impl Task for Scan {

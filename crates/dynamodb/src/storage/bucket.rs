@@ -8,9 +8,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use torc_txn::Tx;
 
+use crate::limits::TABLE_NAME_BYTES_MAX;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors as messages;
-use crate::storage::names;
+use crate::storage::names::{self, Number};
 use crate::storage::schema::Table;
 
 /// More than a pool can have at once.
@@ -43,7 +44,7 @@ impl Pool {
         if let Some(table) = self.last.borrow().clone().filter(|table| table.name == name) {
             return Ok(Some(table));
         }
-        let is_name = name.len() <= crate::limits::TABLE_NAME_BYTES_MAX;
+        let is_name = name.len() <= TABLE_NAME_BYTES_MAX;
         let record = if is_name {
             self.tx.get(&names::schema(name)).await
         } else {
@@ -78,6 +79,11 @@ impl Pool {
     pub(crate) fn delete_schema(&self, name: &str) {
         self.last.take();
         self.tx.delete(names::schema(name));
+    }
+
+    /// Frees the number of a table or a global index for reuse. All its records must have been deleted.
+    pub(crate) fn free_number(&self, number: Number) {
+        self.tx.delete(names::owner(number));
     }
 
     /// For operations that add data.

@@ -2,6 +2,8 @@
 
 pub(crate) mod bucket;
 pub(crate) mod counts;
+pub(crate) mod key_check;
 pub(crate) mod names;
 pub(crate) mod schema;
+pub(crate) mod sweeping;
 pub(crate) mod work;

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 
-use crate::protocol::caller::fingerprint;
+use crate::protocol::fingerprint::fingerprint;
+use crate::protocol::reply::Reply;
 use crate::storage::names::{self, Hash, Number};
-use crate::streams::Latest;
 use crate::value::{Item, Scalar, Value};
 
 /// It is stored as JSON, so that later releases can add fields.
@@ -167,5 +167,51 @@ impl Table {
             Projected::Include(names) => names.iter().any(|name| name == attribute),
         };
         is_included || self.keys.has(attribute) || index.keys.has(attribute)
+    }
+}
+
+pub(crate) fn key_schema(keys: &Keys) -> Vec<Reply> {
+    let partition = keys.partition.iter().map(|key| (key, "HASH"));
+    let all = partition.chain(keys.sort.iter().map(|key| (key, "RANGE")));
+    all.map(|(key, kind)| Reply::new().with("AttributeName", &key.name).with("KeyType", kind))
+        .collect()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum View {
+    KeysOnly,
+    NewImage,
+    OldImage,
+    NewAndOldImages,
+}
+
+impl View {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::KeysOnly => "KEYS_ONLY",
+            Self::NewImage => "NEW_IMAGE",
+            Self::OldImage => "OLD_IMAGE",
+            Self::NewAndOldImages => "NEW_AND_OLD_IMAGES",
+        }
+    }
+}
+
+/// What a table's schema has of its last stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Latest {
+    pub label: String,
+    pub view: View,
+    /// `None` once it is disabled.
+    pub topic: Option<u64>,
+}
+
+impl Latest {
+    /// Its members in a `TableDescription`.
+    pub(crate) fn describe(&self, table_arn: &str) -> Reply {
+        let enabled = (Reply::new().with("StreamEnabled", true)).with("StreamViewType", self.view.name());
+        Reply::new()
+            .with_some("StreamSpecification", self.topic.map(|_| enabled))
+            .with("LatestStreamLabel", &self.label)
+            .with("LatestStreamArn", format!("{table_arn}/stream/{}", self.label))
     }
 }

@@ -5,17 +5,16 @@ use torc_txn::Walk;
 use torc_txn::feed::TOPIC_KEPT_MS;
 use torc_txn::names::end_of;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::protocol::caller::{Access, Caller, Need, TableNames};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::protocol::reply::Reply;
+use crate::protocol::reply::{Reply, date};
 use crate::storage::bucket::Pool;
 use crate::storage::names;
+use crate::storage::schema::key_schema;
 use crate::streams::shards::{self, Lineage};
-use crate::streams::{Request, Stream, StreamId};
-use crate::tables::{date, key_schema};
+use crate::streams::stream::{Stream, StreamId};
 
 /// And as many shards.
 const PAGE_STREAMS_MAX: u8 = 100;
@@ -41,24 +40,24 @@ fn limit_of(request: &Json<'_>) -> u8 {
     (request.integer("Limit")).map_or(PAGE_STREAMS_MAX, |limit| limit.min(PAGE_STREAMS_MAX.into()) as u8)
 }
 
-pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<ListStreams> {
     let list = ListStreams {
         visible: caller.visible.map(Vec::from),
         table: request.text("TableName").map(String::from),
         after: request.text("ExclusiveStartStreamArn").map(StreamId::of).transpose()?,
         limit: limit_of(request),
     };
-    Request::List(list).compiled()
+    Ok(list)
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<DescribeStream> {
     let describe = DescribeStream {
         stream: StreamId::of(request.text("StreamArn").unwrap_or_default())?,
         after_shard: request.text("ExclusiveStartShardId").unwrap_or_default().into(),
         parent: (request.get("ShardFilter")).map(|filter| filter.text("ShardId").unwrap_or_default().into()),
         limit: limit_of(request),
     };
-    Request::Describe(describe).compiled()
+    Ok(describe)
 }
 
 impl Task for ListStreams {

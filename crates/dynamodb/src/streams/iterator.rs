@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::error::Result;
+use crate::streams::messages;
 use crate::streams::shards::Shard;
-use crate::streams::{Stream, StreamId, messages};
+use crate::streams::stream::{Stream, StreamId};
 
 /// How long an iterator holds, in milliseconds.
 pub(super) const VALID_MS: u64 = 15 * 60_000;

@@ -5,9 +5,8 @@ use torc_txn::feed::{Position, Topic};
 use torc_txn::groups::Plan;
 use torc_txn::slots::SLOTS;
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::command::{Mode, Task};
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::json::Json;
@@ -15,7 +14,8 @@ use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::streams::iterator::{ShardIterator, VALID_MS};
 use crate::streams::shards::{self, Shard};
-use crate::streams::{Request, Stream, StreamId, messages, record};
+use crate::streams::stream::{Stream, StreamId};
+use crate::streams::{messages, record};
 
 const RECORDS_MAX: u32 = 1_000;
 
@@ -39,7 +39,7 @@ pub(crate) struct GetRecords {
     limit: u32,
 }
 
-pub(super) fn iterator(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn iterator(request: &Json<'_>) -> Result<GetShardIterator> {
     // Some clients keep a sequence number as a number, and so lose its first zeros.
     let revision = |text: &str| {
         let number = text
@@ -59,13 +59,13 @@ pub(super) fn iterator(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
     };
     let stream = StreamId::of(request.text("StreamArn").unwrap_or_default())?;
     let shard = request.text("ShardId").unwrap_or_default().into();
-    Request::Iterator(GetShardIterator { stream, shard, start }).compiled()
+    Ok(GetShardIterator { stream, shard, start })
 }
 
-pub(super) fn records(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn records(request: &Json<'_>) -> Result<GetRecords> {
     let iterator = ShardIterator::of(request.text("ShardIterator").unwrap_or_default())?;
     let limit = request.integer("Limit").map_or(RECORDS_MAX, |limit| limit as u32);
-    Request::Records(GetRecords { iterator, limit }).compiled()
+    Ok(GetRecords { iterator, limit })
 }
 
 /// A shard as its group has it.

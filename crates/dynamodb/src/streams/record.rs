@@ -8,13 +8,13 @@ use torc_txn::Name;
 use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::feed::{Record, Topic};
 
-use crate::protocol::caller::fingerprint;
+use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::storage::names::Slot;
-use crate::storage::schema::Table;
+use crate::storage::schema::{Table, View};
 use crate::streams::shards::Shard;
-use crate::streams::{Stream, View};
+use crate::streams::stream::Stream;
 use crate::value::{Item, StoredItem};
 
 const INSERT: u8 = b'I';

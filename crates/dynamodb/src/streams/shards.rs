@@ -7,7 +7,7 @@ use torc_txn::groups::Fork;
 use torc_txn::slots::SLOTS;
 
 use crate::mutants::{Mutant, active};
-use crate::streams::Stream;
+use crate::streams::stream::Stream;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Shard {

@@ -5,15 +5,15 @@
 
 use torc_txn::Name;
 
+use crate::indexes::entries::entry;
 use crate::indexes::queues;
-use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, Number, Slot};
 use crate::storage::schema::Scope;
+use crate::storage::sweeping::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
 use crate::sweep::tasks::Outcome;
-use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
-use crate::ttl::records as ttl;
+use crate::ttl;
 use crate::value::{Item, StoredItem};
 
 /// A backfill waits while so many of its entries are queued.

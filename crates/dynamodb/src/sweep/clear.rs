@@ -6,9 +6,9 @@ use torc_txn::names::STAMP;
 
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, Number};
+use crate::storage::sweeping::{TURN_BYTES, page};
 use crate::sweep::tasks::{Outcome, Progress};
-use crate::sweep::{TURN_BYTES, page};
-use crate::ttl::records as ttl;
+use crate::ttl;
 use crate::value::StoredItem;
 
 pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) -> Outcome {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 use torc_txn::slots::{SLOTS, SlotRange};
 
-use crate::dispatch::job::{Mode, Task};
+use crate::command::{Mode, Task};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;

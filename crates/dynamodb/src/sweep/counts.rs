@@ -10,7 +10,7 @@ use torc_txn::Name;
 use crate::storage::bucket::Pool;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Number, Slot};
-use crate::sweep::{TURN_ITEMS, peek, table_of};
+use crate::storage::sweeping::{TURN_ITEMS, peek, table_of};
 
 /// More are left where they are.
 const WRITTEN_MAX: usize = 1 << 16;

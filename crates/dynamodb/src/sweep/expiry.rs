@@ -2,114 +2,23 @@
 //! slots in which something is due, and does not scan the same tombstones twice.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use torc_txn::limits::PAGE_RECORDS_MAX;
-use torc_txn::{Moment, Name, TimeIndex};
+use torc_txn::{Name, TimeIndex};
 
 use crate::items::write::delete;
 use crate::protocol::error::Result;
 use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number, Slot};
+use crate::storage::names::{Number, Slot};
 use crate::storage::schema::Table;
-use crate::sweep::{REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
-use crate::ttl::records as ttl;
+use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::ttl;
+use crate::ttl::schedule::{PAGE_RECORDS, Position, Schedule, search};
 use crate::value::StoredItem;
 
 /// As at AWS, a date that is more than five years old is taken for a mistake, and the item stays.
 const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
-/// Most slots have few records that are due.
-const PAGE_RECORDS: u32 = 16;
-/// Pages that a new leader reads in a turn to find each slot's first record.
-const SEARCH_PAGES: usize = 64;
-
-/// A second and an item's name, which may be empty: a position among the records of a slot.
-type Position = (u64, Name);
-
-/// Every record is at or above its slot's position in `firsts` or `put_off`, or has not been searched for yet.
-#[derive(Default)]
-struct Schedule {
-    firsts: BTreeMap<Slot, Position>,
-    /// The same, by their seconds.
-    queue: BTreeSet<(u64, Slot)>,
-    /// The slot that a turn is in. The next turn finds it here only after an abort.
-    visiting: Option<(Slot, u64)>,
-    /// The first second of each slot whose work was aborted, or has met damage, and when to try them again.
-    put_off: BTreeMap<Slot, u64>,
-    retry_ms: Option<u64>,
-    /// Where a new leader's search goes on; empty at first.
-    search_from: Name,
-    is_complete: bool,
-    search_due_ms: u64,
-    /// Records written since the last turn. The next one grows by as much, to keep up with the writers.
-    added: u32,
-    /// Since when each turn has left records that are due, in the group's time.
-    behind_since_ms: Option<u64>,
-}
-
-impl Schedule {
-    fn note(&mut self, slot: Slot, position: Position) {
-        if self.firsts.get(&slot).is_some_and(|first| *first <= position) {
-            return;
-        }
-        let second = position.0;
-        if let Some((later, _)) = self.firsts.insert(slot, position) {
-            self.queue.remove(&(later, slot));
-        }
-        self.queue.insert((second, slot));
-    }
-
-    fn is_due(&self, now: u64) -> bool {
-        self.queue.first().is_some_and(|(second, _)| *second <= now)
-    }
-
-    /// For how long the oldest record has waited. An item may be written with a date that is long past.
-    fn lag_ms(&mut self, moment: &Moment) -> Option<u64> {
-        let seconds = self
-            .queue
-            .first()
-            .map(|(second, _)| second)
-            .into_iter()
-            .chain(self.put_off.values());
-        let first = seconds.min().map(|second| second.saturating_mul(1_000));
-        let since_ms = self.behind_since_ms.take().unwrap_or(moment.time_ms);
-        let lag_ms = moment.wall_ms.checked_sub(first?)?;
-        self.behind_since_ms = Some(since_ms);
-        Some(lag_ms.min(moment.time_ms.saturating_sub(since_ms)))
-    }
-
-    fn visit(&mut self, now: u64) -> Option<(Slot, Position)> {
-        let (second, slot) = self.is_due(now).then(|| self.queue.pop_first())??;
-        self.visiting = Some((slot, second));
-        self.firsts.remove_entry(&slot)
-    }
-
-    fn put_off(&mut self, slot: Slot, second: u64, until_ms: u64) {
-        let first = self.put_off.entry(slot).or_insert(second);
-        *first = second.min(*first);
-        self.retry_ms = Some(self.retry_ms.unwrap_or(u64::MAX).min(until_ms));
-    }
-
-    fn recover(&mut self, now_ms: u64) {
-        if let Some((slot, second)) = self.visiting.take() {
-            self.put_off(slot, second, now_ms + RETRY_MS);
-        }
-        if self.retry_ms.take_if(|retry_ms| *retry_ms <= now_ms).is_some() {
-            for (slot, second) in std::mem::take(&mut self.put_off) {
-                self.note(slot, (second, Name::new()));
-            }
-        }
-    }
-}
-
-/// A job has written an expiry record. If that is taken back, the sweep looks in vain once.
-pub(crate) fn on_record(pool: &Pool, slot: Slot, second: u64) {
-    let schedule = pool.tx.memo::<RefCell<Schedule>>();
-    let mut schedule = schedule.borrow_mut();
-    schedule.note(slot, (second, Name::new()));
-    schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
-}
 
 /// True if more is due at once.
 pub(super) async fn turn(pool: &Pool) -> bool {
@@ -149,33 +58,6 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     is_searching || schedule.borrow().is_due(turn.now)
 }
 
-/// Looks for the first records that earlier leaders have left; true if there may be more.
-async fn search(pool: &Pool, schedule: &RefCell<Schedule>) -> bool {
-    let now_ms = pool.tx.moment().time_ms;
-    for _ in 0..SEARCH_PAGES {
-        if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
-            return false;
-        }
-        schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
-        let (start, end) = names::bounds(&names::space(names::POOL, names::EXPIRIES));
-        let start = start.max(schedule.borrow().search_from.clone());
-        let page = page(pool, start, end, PAGE_RECORDS).await;
-        let mut schedule = schedule.borrow_mut();
-        for (name, _) in &page.records {
-            let second = ttl::split(name).map_or(0, |(second, _)| second);
-            schedule.note(Slot::of(name), (second, Name::new()));
-        }
-        let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
-        (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);
-        schedule.search_from = page.next.max(next_slot).unwrap_or_default();
-    }
-    true
-}
-
-fn slot_end(slot: Slot) -> Name {
-    ttl::record_name(slot, u64::MAX, &[])
-}
-
 struct Turn<'a> {
     pool: &'a Pool,
     schedule: &'a RefCell<Schedule>,
@@ -201,7 +83,7 @@ impl Turn<'_> {
             }
             return None;
         }
-        let page = page(self.pool, start, slot_end(slot), PAGE_RECORDS).await;
+        let page = page(self.pool, start, ttl::slot_end(slot), PAGE_RECORDS).await;
         let records_left = self.records_left;
         let mut next = page.next;
         for (name, _) in page.records {

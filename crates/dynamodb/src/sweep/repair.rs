@@ -6,15 +6,16 @@ use torc_txn::feed::Topic;
 use torc_txn::names::STAMP;
 use torc_txn::{Name, Walk};
 
+use crate::indexes::entries::entry;
 use crate::indexes::queues;
-use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, Number, POOL, Place};
 use crate::storage::schema::Table;
+use crate::storage::sweeping::{page, peek, table_of};
 use crate::sweep::tasks::{Outcome, Progress};
-use crate::sweep::{backfill, clear, page, peek, table_of};
-use crate::ttl::records as ttl;
+use crate::sweep::{backfill, clear};
+use crate::ttl;
 
 pub(super) async fn page_of(pool: &Pool, from: &[u8], skips_damage: bool) -> Outcome {
     let start = names::bounds(&names::space(POOL, names::SHARES)).0;

@@ -12,28 +12,22 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::{Moment, Name};
 
-use crate::indexes::queues;
 use crate::limits::PAGE_WORK_MAX;
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::Result;
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, Number, Place};
 use crate::storage::schema::{Scope, Table};
-use crate::sweep::completion::Report;
-use crate::sweep::{REPAIR_MS, RETRY_MS, Request, backfill, clear, page, peek, repair, table_of};
-use crate::tables::numbers;
+use crate::storage::sweeping::{page, table_of};
 
-/// The longest pause between two reports of a group, in milliseconds.
-const REPORT_MS_MAX: u64 = 10_000;
 /// With more groups, even an empty table gets a backfill.
 const GROUPS_LOOKED_AT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
-enum Kind {
+pub(super) enum Kind {
     /// Deletes all records of a number.
     Clear = b'C',
     /// Gives a table's items their entries in a global index.
@@ -45,7 +39,10 @@ enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Chore(Number, Kind);
+pub(super) struct Chore {
+    pub number: Number,
+    pub kind: Kind,
+}
 
 /// A chore whose record is damaged begins again.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -78,21 +75,21 @@ pub(super) enum Outcome {
 
 /// What a leader knows of the chores. It may know of one that was taken back, which costs a read.
 #[derive(Default)]
-struct Agenda {
-    chores: BTreeMap<Chore, Delay>,
-    last: Option<Chore>,
+pub(super) struct Agenda {
+    pub chores: BTreeMap<Chore, Delay>,
+    pub last: Option<Chore>,
     /// Where a new leader's search for chores goes on; empty at first.
-    search_from: Name,
-    is_complete: bool,
-    search_due_ms: u64,
+    pub search_from: Name,
+    pub is_complete: bool,
+    pub search_due_ms: u64,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Delay {
-    due_ms: u64,
-    damaged_since_ms: Option<u64>,
+pub(super) struct Delay {
+    pub due_ms: u64,
+    pub damaged_since_ms: Option<u64>,
     /// The pause after the last report.
-    report_ms: u64,
+    pub report_ms: u64,
 }
 
 impl Progress {
@@ -102,18 +99,22 @@ impl Progress {
 }
 
 impl Chore {
-    const REPAIR: Self = Self(names::POOL, Kind::Repair);
+    const REPAIR: Self = Self::new(names::POOL, Kind::Repair);
+
+    const fn new(number: Number, kind: Kind) -> Self {
+        Self { number, kind }
+    }
 
     pub(super) fn name(self) -> Name {
         self.name_in(names::CHORES)
     }
 
     pub(super) fn name_in(self, space: u8) -> Name {
-        let [high, low] = self.0.0.to_be_bytes();
-        names::at(names::POOL, space, Place::default(), &[high, low, self.1 as u8])
+        let [high, low] = self.number.0.to_be_bytes();
+        names::at(names::POOL, space, Place::default(), &[high, low, self.kind as u8])
     }
 
-    fn of(name: &[u8]) -> Option<Self> {
+    pub(super) fn of(name: &[u8]) -> Option<Self> {
         if name == Self::REPAIR.name() {
             return Some(Self::REPAIR);
         }
@@ -122,7 +123,7 @@ impl Chore {
         };
         let mut kinds = [Kind::Clear, Kind::Index, Kind::Expiries].into_iter();
         let number = Number::of(&[high, low])?;
-        Some(Self(number, kinds.find(|kind| *kind as u8 == letter)?))
+        Some(Self::new(number, kinds.find(|kind| *kind as u8 == letter)?))
     }
 
     fn begin(self, pool: &Pool, progress: Progress) {
@@ -140,10 +141,10 @@ impl Chore {
 
     /// The last step, once all records have been seen to. An error means damage.
     pub(super) async fn end(self, pool: &Pool) -> Result<()> {
-        let Self(number, kind) = self;
+        let Self { number, kind } = self;
         if kind == Kind::Clear {
             if !is_live(pool, number).await {
-                numbers::free(pool, number);
+                pool.free_number(number);
             }
         } else if let Some(old) = table_of(pool, number).await? {
             let mut table = Table::clone(&old);
@@ -161,18 +162,18 @@ impl Chore {
         Ok(())
     }
 
-    fn store(self, pool: &Pool, progress: &Progress) {
+    pub(super) fn store(self, pool: &Pool, progress: &Progress) {
         pool.tx.put(self.name(), progress.encode());
     }
 }
 
 impl Agenda {
     /// The first that is due after the last one. Backfills add data, so they wait while the disk is full.
-    fn next(&self, moment: &Moment) -> Option<(Chore, Delay)> {
+    pub(super) fn next(&self, moment: &Moment) -> Option<(Chore, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut in_turn = self.chores.range((start, Bound::Unbounded)).chain(&self.chores);
         let found = in_turn
-            .find(|(chore, delay)| delay.due_ms <= moment.time_ms && (chore.1 == Kind::Clear || !moment.is_full));
+            .find(|(chore, delay)| delay.due_ms <= moment.time_ms && (chore.kind == Kind::Clear || !moment.is_full));
         found.map(|(chore, delay)| (*chore, *delay))
     }
 }
@@ -203,20 +204,20 @@ pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
 }
 
 /// Reconciling may take a schema from one group, and the chore that clears its table from another. The schema wins.
-async fn is_live(pool: &Pool, number: Number) -> bool {
+pub(super) async fn is_live(pool: &Pool, number: Number) -> bool {
     matches!(table_of(pool, number).await, Ok(Some(table)) if table.uses(number))
 }
 
 /// True from when a number is given up until it is free.
 pub(crate) async fn is_clearing(pool: &Pool, number: Number) -> bool {
-    pool.tx.get(&Chore(number, Kind::Clear).name()).await.is_some()
+    pool.tx.get(&Chore::new(number, Kind::Clear).name()).await.is_some()
 }
 
 /// For a dropped table or index, in place of its other chores.
 pub(crate) fn clear(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
-    Chore(number, Kind::Index).delete(pool);
-    Chore(number, Kind::Expiries).delete(pool);
-    Chore(number, Kind::Clear).begin(
+    Chore::new(number, Kind::Index).delete(pool);
+    Chore::new(number, Kind::Expiries).delete(pool);
+    Chore::new(number, Kind::Clear).begin(
         pool,
         Progress {
             ttl_attributes,
@@ -229,7 +230,7 @@ pub(crate) fn clear(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
 pub(crate) async fn backfill_index(pool: &Pool, table: &Table, index: Number) -> bool {
     let is_needed = !is_empty(pool, table).await;
     if is_needed {
-        Chore(index, Kind::Index).begin(pool, Progress::default());
+        Chore::new(index, Kind::Index).begin(pool, Progress::default());
     }
     is_needed
 }
@@ -239,7 +240,7 @@ pub(crate) async fn backfill_expiries(pool: &Pool, table: &mut Table) {
     if is_empty(pool, table).await {
         table.former_ttls.clear();
     } else {
-        Chore(table.number, Kind::Expiries).begin(pool, Progress::default());
+        Chore::new(table.number, Kind::Expiries).begin(pool, Progress::default());
     }
 }
 
@@ -267,115 +268,4 @@ async fn is_empty(pool: &Pool, table: &Table) -> bool {
         rest = page.next;
     }
     rest.is_none()
-}
-
-/// True if more is due at once.
-pub(super) async fn turn(pool: &Pool) -> bool {
-    let (agenda, moment) = (pool.tx.memo::<RefCell<Agenda>>(), pool.tx.moment());
-    let is_searching = search(pool, &agenda).await;
-    let Some((chore, delay)) = agenda.borrow().next(&moment) else {
-        return is_searching;
-    };
-    let due_ms = moment.time_ms + RETRY_MS;
-    agenda.borrow_mut().last = Some(chore);
-    agenda.borrow_mut().chores.insert(chore, Delay { due_ms, ..delay });
-    let since_ms = delay.damaged_since_ms.unwrap_or(moment.time_ms);
-    let outcome = work(pool, chore, moment.time_ms >= since_ms + REPAIR_MS).await;
-    pool.tx.settle();
-    let mut agenda = agenda.borrow_mut();
-    let next = match outcome {
-        Outcome::Done => None,
-        Outcome::More(_) => Some(Delay::default()),
-        Outcome::Waits => Some(Delay {
-            due_ms: moment.time_ms + 1,
-            ..delay
-        }),
-        Outcome::Damaged(_) => Some(Delay {
-            due_ms,
-            damaged_since_ms: Some(since_ms),
-            ..delay
-        }),
-        Outcome::Reported => {
-            let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
-            Some(Delay {
-                due_ms: moment.time_ms + report_ms,
-                report_ms,
-                ..delay
-            })
-        }
-    };
-    agenda.chores.remove(&chore);
-    agenda.chores.extend(next.map(|next| (chore, next)));
-    is_searching || agenda.next(&moment).is_some()
-}
-
-/// Reads a page of the chores that earlier leaders have left; true if there are more.
-async fn search(pool: &Pool, agenda: &RefCell<Agenda>) -> bool {
-    let (now_ms, from) = (pool.tx.moment().time_ms, agenda.borrow().search_from.clone());
-    if agenda.borrow().is_complete || now_ms < agenda.borrow().search_due_ms {
-        return false;
-    }
-    agenda.borrow_mut().search_due_ms = now_ms + RETRY_MS;
-    let (start, end) = names::bounds(&names::space(names::POOL, names::CHORES));
-    let page = page(pool, start.max(from), end, PAGE_RECORDS_MAX).await;
-    let mut agenda = agenda.borrow_mut();
-    for chore in page.records.iter().filter_map(|(name, _)| Chore::of(name)) {
-        agenda.chores.entry(chore).or_default();
-    }
-    (agenda.is_complete, agenda.search_due_ms) = (page.next.is_none(), 0);
-    agenda.search_from = page.next.unwrap_or_default();
-    !agenda.is_complete
-}
-
-async fn work(pool: &Pool, chore: Chore, skips_damage: bool) -> Outcome {
-    if !pool.tx.may_clean(&chore.name()) {
-        return Outcome::Waits;
-    }
-    let Some(record) = peek(pool, &chore.name()).await else {
-        return Outcome::Done;
-    };
-    let (is_split, progress) = (pool.tx.is_split(), serde_json::from_slice::<Progress>(&record));
-    let progress = match progress {
-        // Other groups know it by its id.
-        Err(_) if is_split => return Outcome::Damaged(None),
-        progress => progress.unwrap_or_default(),
-    };
-    let outcome = match chore {
-        _ if progress.is_through => return report(pool, chore, progress.id),
-        Chore(number, Kind::Clear) if is_live(pool, number).await => Outcome::Done,
-        Chore(number, Kind::Clear) => clear::page_of(pool, number, &progress).await,
-        Chore(number, Kind::Index) => backfill::index(pool, number, &progress.from, skips_damage).await,
-        Chore(number, Kind::Expiries) => backfill::expiries(pool, number, &progress.from, skips_damage).await,
-        Chore(_, Kind::Repair) => repair::page_of(pool, &progress.from, skips_damage).await,
-    };
-    match &outcome {
-        Outcome::Done if is_split => {
-            chore.store(
-                pool,
-                &Progress {
-                    is_through: true,
-                    ..progress
-                },
-            );
-            return Outcome::Waits;
-        }
-        Outcome::Done if chore.end(pool).await.is_err() => return Outcome::Damaged(None),
-        Outcome::More(from) | Outcome::Damaged(Some(from)) if *from != progress.from => {
-            let from = from.to_vec();
-            chore.store(pool, &Progress { from, ..progress });
-        }
-        _ => {}
-    }
-    outcome
-}
-
-/// A group is done once its backfill's entries have been delivered too.
-fn report(pool: &Pool, chore: Chore, id: Option<u64>) -> Outcome {
-    if chore.1 == Kind::Index && queues::of_backfill(pool, chore.0) != Some(0) && !active(Mutant::ActiveBeforeDelivery)
-    {
-        return Outcome::Waits;
-    }
-    let slots = pool.tx.slots();
-    Request::Report(Report { chore, id, slots }).run_apart(pool);
-    Outcome::Reported
 }

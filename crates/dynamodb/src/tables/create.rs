@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::Result;
@@ -13,15 +12,16 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::storage::counts::Counts;
-use crate::storage::schema::{Keys, Scope, Table};
-use crate::streams::{self, View};
+use crate::storage::schema::{Keys, Scope, Table, View};
+use crate::streams;
 use crate::tables::definition::{Definitions, NewIndex, check_schema};
-use crate::tables::describe::Description;
+use crate::tables::description::Description;
 use crate::tables::policy::{self, Policy};
 use crate::tables::settings::{Options, Settings};
 use crate::tables::tags::Tags;
+use crate::tables::target::{need, table_name};
 use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, messages, need, numbers, table_name};
+use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CreateTable {
@@ -38,9 +38,18 @@ pub(crate) struct CreateTable {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct CreateWithStream(CreateTable, View);
+pub(crate) struct CreateWithStream {
+    create: CreateTable,
+    view: View,
+}
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+/// A compiled CreateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
+pub(super) enum Create {
+    Plain(CreateTable),
+    WithStream(CreateWithStream),
+}
+
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create> {
     let table = table_name(request)?;
     let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request));
     match (billing, throughput.provisioned) {
@@ -78,8 +87,8 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         policy: policy.map(policy::checked).transpose()?,
     };
     match view {
-        Some(view) => Request::CreateWithStream(CreateWithStream(create, view)).compiled(),
-        None => Request::Create(create).compiled(),
+        Some(view) => Ok(Create::WithStream(CreateWithStream { create, view })),
+        None => Ok(Create::Plain(create)),
     }
 }
 
@@ -196,7 +205,7 @@ impl Task for CreateTable {
 
 impl Task for CreateWithStream {
     fn needs(&self) -> Vec<Need> {
-        self.0.needs()
+        self.create.needs()
     }
 
     fn mode(&self) -> Mode {
@@ -204,7 +213,7 @@ impl Task for CreateWithStream {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.0.create(pool, Some(self.1)).await
+        self.create.create(pool, Some(self.view)).await
     }
 }
 

@@ -9,10 +9,10 @@ use crate::limits::{
 };
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
+use crate::protocol::table_names::is_table_name;
 use crate::storage::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
 use crate::tables::messages;
 use crate::tables::throughput::Asked;
-use crate::validation::arn;
 use crate::value::Scalar;
 
 /// `AttributeDefinitions`, in the order of the request.
@@ -176,9 +176,9 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
             }
             Scope::Global(_) => fits(&index.keys, KEY_ATTRIBUTES_MAX),
         };
-        has_its_keys && arn::is_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
+        has_its_keys && is_table_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
     };
-    let is_sound = arn::is_name(&table.name)
+    let is_sound = is_table_name(&table.name)
         && fits(&table.keys, 1)
         && table.global_indexes().count() <= GLOBAL_INDEXES_MAX
         && table.indexes.iter().all(is_sound)

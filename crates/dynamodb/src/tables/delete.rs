@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::mutants::{Mutant, active};
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
@@ -16,18 +15,19 @@ use crate::storage::bucket::Pool;
 use crate::storage::names::Number;
 use crate::storage::schema::Table;
 use crate::streams;
-use crate::tables::describe::Description;
+use crate::tables::description::Description;
 use crate::tables::settings::Settings;
-use crate::tables::{Request, existing, messages, need, numbers, table_name};
+use crate::tables::target::{existing, need, table_name};
+use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DeleteTable {
     table: String,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<DeleteTable> {
     let table = table_name(request)?;
-    Request::Delete(DeleteTable { table }).compiled()
+    Ok(DeleteTable { table })
 }
 
 impl Task for DeleteTable {
@@ -53,7 +53,7 @@ impl Task for DeleteTable {
 pub(super) async fn remove(pool: &Pool, table: &mut Table) -> Result<()> {
     pool.delete_schema(&table.name);
     if active(Mutant::DroppedItemsKept) {
-        numbers::free(pool, table.number);
+        pool.free_number(table.number);
     } else {
         numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
     }

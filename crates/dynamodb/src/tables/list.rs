@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
 use torc_txn::names::end_of;
 
-use crate::dispatch::job::{self, Call, Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::limits::TABLE_NAME_BYTES_MAX;
 use crate::protocol::caller::{Caller, Need, TableNames};
 use crate::protocol::error::Result;
@@ -15,7 +14,6 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::storage::names;
-use crate::tables::Request;
 
 const PAGE_TABLES_MAX: usize = 100;
 /// What the names of tables begin with where they are shown as buckets.
@@ -31,24 +29,16 @@ pub(crate) struct ListTables {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inventory {
-    visible: Option<Vec<TableNames>>,
+    pub visible: Option<Vec<TableNames>>,
 }
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<ListTables> {
     let list = ListTables {
         visible: caller.visible.map(Vec::from),
         after: request.text("ExclusiveStartTableName").unwrap_or_default().into(),
         limit: request.integer("Limit").map_or(u8::MAX, |limit| limit as u8),
     };
-    Request::List(list).compiled()
-}
-
-/// Asks for the visible tables and their global indexes as buckets, in the order of the tables' names. The body of its
-/// response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an index is named
-/// `ddb.Orders/by-date` and has the mode `index`.
-pub fn inventory(visible: Option<&[TableNames]>) -> Call {
-    let visible = visible.map(Vec::from);
-    Call::new(job::Request::Tables(Request::Inventory(Inventory { visible })), None)
+    Ok(list)
 }
 
 /// Walks over the schemas that a caller may see.

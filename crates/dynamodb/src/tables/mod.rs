@@ -5,60 +5,92 @@ mod create;
 mod definition;
 mod delete;
 mod describe;
+mod description;
 mod list;
 mod messages;
-pub(crate) mod numbers;
+mod numbers;
 mod policy;
+mod recovery;
 mod restore;
 mod settings;
 mod stubs;
 mod tags;
+mod target;
 mod throughput;
 mod time_to_live;
 mod update;
+mod update_backups;
+mod update_policy;
+mod update_tags;
 
-pub(crate) use describe::{date, key_schema};
-pub use list::inventory;
+pub(crate) use list::Inventory;
 pub use restore::{Restore, RestoreStep, Schemas};
 
-use crate::dispatch::job::{self, tasks};
-use crate::dispatch::operations::{Compile, Compiled};
-use crate::protocol::caller::{Access, Need};
-use crate::protocol::error::Result;
-use crate::protocol::json::Json;
-use crate::storage::bucket::Pool;
-use crate::storage::schema::Table;
-use crate::tables::messages;
-use crate::validation::arn;
+use crate::command::{Compile, tasks};
+use crate::protocol::reply::Reply;
 
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
-    ("CreateTable", create::compile),
-    ("DescribeTable", describe::compile),
-    ("UpdateTable", update::compile),
-    ("DeleteTable", delete::compile),
-    ("ListTables", list::compile),
-    ("UpdateTimeToLive", time_to_live::compile),
-    ("DescribeTimeToLive", describe::time_to_live),
-    ("TagResource", tags::tag),
-    ("UntagResource", tags::untag),
-    ("ListTagsOfResource", tags::list),
-    ("GetResourcePolicy", policy::get),
-    ("PutResourcePolicy", policy::put),
-    ("DeleteResourcePolicy", policy::delete),
-    ("DescribeEndpoints", stubs::endpoints),
-    ("DescribeLimits", stubs::limits),
-    ("UpdateContinuousBackups", stubs::update_backups),
-    ("DescribeContinuousBackups", describe::backups),
-    ("DescribeContributorInsights", describe::insights),
-    ("DescribeKinesisStreamingDestination", describe::kinesis),
-    ("ListBackups", |_, _| stubs::empty("BackupSummaries")),
-    ("ListBulkOperations", |_, _| stubs::empty("BulkOperationsSummaryList")),
-    ("ListContributorInsights", |_, _| {
-        stubs::empty("ContributorInsightsSummaries")
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("CreateTable", |json, caller| {
+        create::compile(json, caller).map(Request::from)
     }),
-    ("ListExports", |_, _| stubs::empty("ExportSummaries")),
-    ("ListGlobalTables", |_, _| stubs::empty("GlobalTables")),
-    ("ListImports", |_, _| stubs::empty("ImportSummaryList")),
+    ("DescribeTable", |json, _| {
+        describe::compile(json).map(Request::Describe)
+    }),
+    ("UpdateTable", |json, caller| {
+        update::compile(json, caller).map(Request::from)
+    }),
+    ("DeleteTable", |json, _| delete::compile(json).map(Request::Delete)),
+    ("ListTables", |json, caller| {
+        list::compile(json, caller).map(Request::List)
+    }),
+    ("UpdateTimeToLive", |json, _| {
+        time_to_live::compile(json).map(Request::TimeToLive)
+    }),
+    ("DescribeTimeToLive", |json, _| {
+        describe::time_to_live(json).map(Request::Describe)
+    }),
+    ("TagResource", |json, _| update_tags::tag(json).map(Request::Tags)),
+    ("UntagResource", |json, _| update_tags::untag(json).map(Request::Tags)),
+    ("ListTagsOfResource", |json, _| {
+        describe::tags(json).map(Request::Describe)
+    }),
+    ("GetResourcePolicy", |json, _| {
+        describe::policy(json).map(Request::Describe)
+    }),
+    ("PutResourcePolicy", |json, caller| {
+        update_policy::put(json, caller).map(Request::Policy)
+    }),
+    ("DeleteResourcePolicy", |json, caller| {
+        update_policy::delete(json, caller).map(Request::Policy)
+    }),
+    ("UpdateContinuousBackups", |json, caller| {
+        update_backups::compile(json, caller).map(Request::Backups)
+    }),
+    ("DescribeContinuousBackups", |json, _| {
+        describe::backups(json).map(Request::Describe)
+    }),
+    ("DescribeContributorInsights", |json, _| {
+        describe::insights(json).map(Request::Describe)
+    }),
+    ("DescribeKinesisStreamingDestination", |json, _| {
+        describe::kinesis(json).map(Request::Describe)
+    }),
+];
+
+/// The operations whose answer depends on no table.
+pub(crate) const STUBS: &[(&str, Compile<Reply>)] = &[
+    ("DescribeEndpoints", |_, caller| Ok(stubs::endpoints(caller))),
+    ("DescribeLimits", |_, _| Ok(stubs::limits())),
+    ("ListBackups", |_, _| Ok(stubs::empty("BackupSummaries"))),
+    ("ListBulkOperations", |_, _| {
+        Ok(stubs::empty("BulkOperationsSummaryList"))
+    }),
+    ("ListContributorInsights", |_, _| {
+        Ok(stubs::empty("ContributorInsightsSummaries"))
+    }),
+    ("ListExports", |_, _| Ok(stubs::empty("ExportSummaries"))),
+    ("ListGlobalTables", |_, _| Ok(stubs::empty("GlobalTables"))),
+    ("ListImports", |_, _| Ok(stubs::empty("ImportSummaryList"))),
 ];
 
 tasks! {
@@ -70,56 +102,29 @@ tasks! {
         List(list::ListTables),
         Inventory(list::Inventory),
         TimeToLive(time_to_live::UpdateTimeToLive),
-        Tags(tags::UpdateTags),
-        Policy(policy::UpdatePolicy),
-        Backups(stubs::UpdateBackups),
+        Tags(update_tags::UpdateTags),
+        Policy(update_policy::UpdatePolicy),
+        Backups(update_backups::UpdateBackups),
         CreateWithStream(create::CreateWithStream),
         UpdateWithStream(update::UpdateWithStream),
         Restore(restore::Restore),
     }
 }
 
-impl Request {
-    fn compiled(self) -> Result<Compiled> {
-        Ok(Compiled::Request(job::Request::Tables(self)))
-    }
-}
-
-fn table_name(request: &Json<'_>) -> Result<String> {
-    arn::table_name(request.text("TableName").unwrap_or_default()).map(String::from)
-}
-
-/// A table that a request names by its ARN.
-#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Resource {
-    arn: String,
-    table: String,
-}
-
-impl Resource {
-    fn of(request: &Json<'_>) -> Result<Self> {
-        let text = request.text("ResourceArn").unwrap_or_default();
-        match (arn::table_of(text), arn::resource(text)) {
-            (Ok(table), _) => Ok(Self {
-                arn: text.into(),
-                table: table.into(),
-            }),
-            _ if !text.starts_with("arn:") => Err(messages::not_an_arn(text)),
-            (_, None) => Err(messages::foreign_arn(text)),
-            (_, Some(resource)) if resource.contains("/index/") => Err(messages::index_arn(text)),
-            (_, Some(resource)) if resource.contains("/stream/") => Err(messages::no_resource(text)),
-            (_, Some(_)) => Err(messages::not_a_table_arn(text)),
+impl From<create::Create> for Request {
+    fn from(compiled: create::Create) -> Self {
+        match compiled {
+            create::Create::Plain(create) => Self::Create(create),
+            create::Create::WithStream(create) => Self::CreateWithStream(create),
         }
     }
 }
 
-fn need(access: Access, table: &str) -> Vec<Need> {
-    let table = table.into();
-    vec![Need { access, table }]
-}
-
-/// A copy of the schema, to change.
-async fn existing(pool: &Pool, name: &str) -> Result<Table> {
-    let table = pool.find(name).await?.ok_or_else(|| messages::no_table(name))?;
-    Ok(Table::clone(&table))
+impl From<update::Update> for Request {
+    fn from(compiled: update::Update) -> Self {
+        match compiled {
+            update::Update::Plain(update) => Self::Update(update),
+            update::Update::WithStream(update) => Self::UpdateWithStream(update),
+        }
+    }
 }

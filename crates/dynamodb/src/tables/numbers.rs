@@ -7,8 +7,8 @@ use torc_txn::Walk;
 
 use crate::limits::TABLES_MAX;
 use crate::mutants::{Mutant, active};
-use crate::protocol::caller::fingerprint;
 use crate::protocol::error::Result;
+use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::job_errors::damaged;
 use crate::storage::bucket::Pool;
 use crate::storage::names::{self, Number};
@@ -98,9 +98,4 @@ pub(super) async fn is_staged(pool: &Pool, number: Number) -> Result<bool> {
     };
     let table = pool.find(&String::from_utf8_lossy(&owner)).await?;
     Ok(!table.is_some_and(|table| table.uses(number)) && !tasks::is_clearing(pool, number).await)
-}
-
-/// The number has no records any more.
-pub(crate) fn free(pool: &Pool, number: Number) {
-    pool.tx.delete(names::owner(number));
 }

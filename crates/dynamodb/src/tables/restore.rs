@@ -15,13 +15,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::writes_in;
 use torc_txn::groups::Plan;
-use torc_txn::{Job, Name, Walk};
+use torc_txn::{Name, Walk};
 
-use crate::dispatch::job::{self, Call, Mode, Task};
+use crate::command::{Mode, Task};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::reply::Reply;
+use crate::protocol::table_names::is_table_name;
 use crate::storage::bucket::Pool;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Number, Place, Slot};
@@ -30,8 +31,7 @@ use crate::streams;
 use crate::sweep::tasks;
 use crate::tables::definition::check_schema;
 use crate::tables::settings::Settings;
-use crate::tables::{Request, delete, messages, numbers};
-use crate::validation::arn;
+use crate::tables::{delete, messages, numbers};
 
 /// The schemas among a pool's records, by the names of their tables.
 #[derive(Clone, Debug, Default)]
@@ -104,13 +104,6 @@ impl Schemas {
     }
 }
 
-impl Restore {
-    /// Its replies are read by [`Response::of`](crate::Response::of).
-    pub fn job(self) -> Job {
-        Call::new(job::Request::Tables(Request::Restore(self)), None).job
-    }
-}
-
 impl Task for Restore {
     /// No client can ask for it.
     fn needs(&self) -> Vec<Need> {
@@ -164,7 +157,7 @@ async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result
     let former = table.number;
     if pool.tx.get(&name_of(Some(former))).await.is_some() {
         return Ok(());
-    } else if !arn::is_name(name) {
+    } else if !is_table_name(name) {
         return Err(messages::malformed());
     }
     replaced(pool, name, replaces).await?;

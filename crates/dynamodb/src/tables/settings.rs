@@ -14,7 +14,7 @@ use crate::storage::names;
 use crate::storage::schema::Table;
 use crate::tables::messages;
 use crate::tables::policy::Policy;
-use crate::tables::stubs::Recovery;
+use crate::tables::recovery::Recovery;
 use crate::tables::tags::Tags;
 use crate::tables::throughput::{Billing, Throughput};
 use crate::validation::arn;

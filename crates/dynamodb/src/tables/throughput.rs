@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::protocol::reply::{Plain, Reply};
-use crate::tables::describe::date;
+use crate::protocol::reply::{Plain, Reply, date};
 use crate::tables::messages;
 
 const SIDES: [&str; 2] = ["Read", "Write"];

@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
-use crate::protocol::caller::{Access, Caller, Need};
+use crate::command::{Mode, Task};
+use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
 use crate::sweep::tasks;
 use crate::tables::definition::is_attribute_name;
-use crate::tables::{Request, existing, messages, need, table_name};
+use crate::tables::messages;
+use crate::tables::target::{existing, need, table_name};
 
 /// Every write looks for each of them in the old item.
 const FORMER_TTLS_MAX: usize = 8;
@@ -23,14 +23,14 @@ pub(crate) struct UpdateTimeToLive {
     is_enabled: bool,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<UpdateTimeToLive> {
     let asked = request.get("TimeToLiveSpecification").unwrap_or(&Json::Null);
     let update = UpdateTimeToLive {
         table: table_name(request)?,
         attribute: asked.text("AttributeName").unwrap_or_default().into(),
         is_enabled: asked.bool("Enabled") == Some(true),
     };
-    Request::TimeToLive(update).compiled()
+    Ok(update)
 }
 
 impl Task for UpdateTimeToLive {

@@ -3,23 +3,23 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatch::job::{Mode, Task};
-use crate::dispatch::operations::Compiled;
+use crate::command::{Mode, Task};
 use crate::limits::GLOBAL_INDEXES_MAX;
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Pool;
-use crate::storage::names::Slot;
-use crate::storage::schema::{Index, Scope, Table};
-use crate::streams::{self, View};
+use crate::storage::names::{self, Slot};
+use crate::storage::schema::{Index, Scope, Table, View};
+use crate::streams;
 use crate::sweep::tasks;
 use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
-use crate::tables::describe::Description;
+use crate::tables::description::Description;
 use crate::tables::settings::{Options, Settings};
+use crate::tables::target::{existing, need, table_name};
 use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, existing, messages, need, numbers, table_name};
+use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTable {
@@ -33,7 +33,16 @@ pub(crate) struct UpdateTable {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct UpdateWithStream(UpdateTable, View);
+pub(crate) struct UpdateWithStream {
+    update: UpdateTable,
+    view: View,
+}
+
+/// A compiled UpdateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
+pub(super) enum Update {
+    Plain(UpdateTable),
+    WithStream(UpdateWithStream),
+}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum IndexChange {
@@ -41,7 +50,7 @@ enum IndexChange {
     Delete(String),
 }
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Update> {
     let view = View::of(request)?;
     let mut update = UpdateTable {
         table: table_name(request)?,
@@ -62,8 +71,8 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         return Err(messages::index_with_throughput());
     }
     match view {
-        Some(view) => Request::UpdateWithStream(UpdateWithStream(update, view)).compiled(),
-        None => Request::Update(update).compiled(),
+        Some(view) => Ok(Update::WithStream(UpdateWithStream { update, view })),
+        None => Ok(Update::Plain(update)),
     }
 }
 
@@ -197,7 +206,7 @@ impl Task for UpdateTable {
 
 impl Task for UpdateWithStream {
     fn needs(&self) -> Vec<Need> {
-        self.0.needs()
+        self.update.needs()
     }
 
     fn mode(&self) -> Mode {
@@ -205,7 +214,7 @@ impl Task for UpdateWithStream {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.0.update(pool, Some(self.1)).await
+        self.update.update(pool, Some(self.view)).await
     }
 }
 
@@ -278,7 +287,7 @@ async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, n
     settings.index_throughputs.remove(name);
     let mut counts = pool.take_counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
-    pool.put_counts(crate::storage::names::counts(table.number, Slot(0)), &counts);
+    pool.put_counts(names::counts(table.number, Slot(0)), &counts);
     numbers::give_up(pool, number, Vec::new()).await
 }
 

@@ -1,3 +1,8 @@
 //! Time to Live: the records by which the sweep finds expired items. `sweep::expiry` deletes those items.
 
-pub(crate) mod records;
+mod names;
+mod records;
+pub(crate) mod schedule;
+
+pub(crate) use names::{record_name, slot_end, split};
+pub(crate) use records::{forget, on_write, remember, second_of};

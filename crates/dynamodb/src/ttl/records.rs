@@ -1,16 +1,13 @@
 //! Expiry records: each item with a date in its table's TTL attribute has one, by which the sweep finds it.
-//!
-//! ```text
-//! pool | 'D' | the item's slot, as a place | second since 1970 (8) | the item's name      no value
-//! ```
 
 use bytes::Bytes;
 use torc_txn::Name;
 
 use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Slot};
+use crate::storage::names::Slot;
 use crate::storage::schema::Table;
-use crate::sweep::expiry;
+use crate::ttl::names::record_name;
+use crate::ttl::schedule;
 use crate::value::{Item, Number, Value};
 
 /// Keeps the item's expiry record in step with a write.
@@ -40,7 +37,7 @@ pub(crate) fn forget<'a>(pool: &Pool, attributes: impl IntoIterator<Item = &'a S
 pub(crate) fn remember(pool: &Pool, table: &Table, name: &Name, item: &Item) {
     if let Some(second) = table.ttl.as_ref().and_then(|attribute| second_of(item, attribute)) {
         pool.tx.put(record_name(Slot::of(name), second, name), Bytes::new());
-        expiry::on_record(pool, Slot::of(name), second);
+        schedule::on_record(pool, Slot::of(name), second);
     }
 }
 
@@ -51,15 +48,4 @@ pub(crate) fn second_of(item: &Item, attribute: &str) -> Option<u64> {
     };
     let whole = usize::try_from(date.whole()?).ok().filter(|whole| *whole > 0)?;
     Some(whole as u64 + u64::from(Number::from(whole) < *date))
-}
-
-pub(crate) fn record_name(slot: Slot, second: u64, item: &[u8]) -> Name {
-    let rest = [&second.to_be_bytes(), item].concat();
-    names::at(names::POOL, names::EXPIRIES, slot.place(), &rest)
-}
-
-/// The second and the item's name in the name of a record.
-pub(crate) fn split(record: &[u8]) -> Option<(u64, &[u8])> {
-    let (second, item) = names::rest(record).split_first_chunk()?;
-    Some((u64::from_be_bytes(*second), item))
 }

@@ -1,6 +1,7 @@
 //! Amazon Resource Names. All regions and accounts see the same tables, so only the table's name in one counts.
 
 use crate::protocol::error::Result;
+use crate::protocol::table_names::is_table_name;
 use crate::validation::messages::{self, Rule};
 
 pub(crate) const ACCOUNT: &str = "000000000000";
@@ -19,7 +20,7 @@ pub(crate) fn table_name(text: &str) -> Result<&str> {
 
 pub(crate) fn table_of(arn: &str) -> std::result::Result<&str, Rule> {
     match resource(arn).and_then(|resource| resource.split_once('/')) {
-        Some(("table", name)) if is_name(name) => Ok(name),
+        Some(("table", name)) if is_table_name(name) => Ok(name),
         Some(("table", name)) if name.len() < 3 => Err(Rule::ArnNameLength),
         Some(("table", _)) | None => Err(Rule::ArnFormat),
         Some(_) => Err(Rule::ArnOfTable),
@@ -33,13 +34,4 @@ pub(crate) fn resource(arn: &str) -> Option<&str> {
     parts
         .nth(2)
         .filter(|_| partition.starts_with("aws") && service == "dynamodb")
-}
-
-/// True if a table or an index can have this name.
-pub fn is_name(text: &str) -> bool {
-    (3..=crate::limits::TABLE_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_name_byte)
-}
-
-pub(crate) fn is_name_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-')
 }

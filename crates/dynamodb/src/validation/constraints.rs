@@ -3,6 +3,7 @@
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, TABLE_NAME_BYTES_MAX};
 use crate::protocol::json::Json;
 use crate::protocol::messages::excerpt;
+use crate::protocol::table_names::{is_table_name, is_table_name_byte};
 use crate::validation::messages::Rule;
 use crate::validation::shapes::{Bounds, Member, Shape};
 use crate::validation::{arn, echo};
@@ -113,7 +114,7 @@ impl Found {
         self.add(length(entries.len(), bounds), shape, json, path);
         let is_named = entries
             .iter()
-            .all(|(key, _)| arn::table_name(key).is_ok_and(arn::is_name));
+            .all(|(key, _)| arn::table_name(key).is_ok_and(is_table_name));
         self.add((!is_named).then_some(Rule::TableKeys), shape, json, path);
         if let Shape::List(_, bounds) = of {
             let mut lists = entries.iter().filter_map(|(_, json)| json.as_list());
@@ -163,7 +164,7 @@ fn of_text(shape: &Shape, text: &str) -> [Option<Rule>; 2] {
         Shape::NameOrArn if text.is_empty() => [Some(Rule::LengthMin(1)), None],
         Shape::NameOrArn if text.starts_with("arn:") => [None, arn::table_of(text).err()],
         Shape::Name | Shape::NameOrArn => {
-            let is_name = !text.is_empty() && text.bytes().all(arn::is_name_byte);
+            let is_name = !text.is_empty() && text.bytes().all(is_table_name_byte);
             [characters(NAME_LENGTHS), (!is_name).then_some(Rule::NamePattern)]
         }
         Shape::Hexadecimal(bounds) => {

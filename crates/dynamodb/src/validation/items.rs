@@ -1,10 +1,11 @@
 //! The inputs of the operations on items.
 
-use super::shapes::Shape::{
-    AttributeName, AttributeValue, Blob, Bool, Choice, Integer, List, Map, Name, NameOrArn, Structure, Tables, Text,
+use crate::validation::shapes::Shape::{
+    self, AttributeName, AttributeValue, Blob, Bool, Choice, Integer, List, Map, Name, NameOrArn, Structure, Tables,
+    Text,
 };
-use super::shapes::Validator::{Plain, Read, Update, Write};
-use super::shapes::{ANY, Bounds, FROM_ONE, Input, Member, Shape, TEXT, input, optional, required};
+use crate::validation::shapes::Validator::{Plain, Read, Update, Write};
+use crate::validation::shapes::{ANY, Bounds, FROM_ONE, Input, Member, TEXT, input, optional, required};
 
 pub(super) const INPUTS: &[Input] = &[
     input(

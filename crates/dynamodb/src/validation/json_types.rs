@@ -5,6 +5,7 @@ use crate::protocol::json::Json;
 use crate::validation::items::ATTRIBUTE_VALUE;
 use crate::validation::messages;
 use crate::validation::shapes::{Member, Shape};
+use crate::value::messages::not_base64;
 
 const PACKAGE: &str = "com.amazonaws.dynamodb.v20120810";
 
@@ -69,7 +70,7 @@ fn base64(text: &str) -> Result<()> {
     let is_valid = digits
         .iter()
         .fold(ends_well, |is_valid, byte| is_valid & is_digit(byte));
-    is_valid.then_some(()).ok_or_else(messages::not_base64)
+    is_valid.then_some(()).ok_or_else(not_base64)
 }
 
 #[cold]

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::limits::{JSON_VALUES_MAX, OTHER_JSON_VALUES_MAX};
+use crate::limits::OTHER_JSON_VALUES_MAX;
 use crate::protocol::error::{Error, ErrorKind};
-use crate::protocol::messages::excerpt;
+use crate::protocol::messages::{excerpt, serialization};
 use crate::value::messages as value_messages;
 
 const NAME_PATTERN: &str = "[a-zA-Z0-9_.-]+";
@@ -105,24 +105,10 @@ pub(crate) fn no_writes() -> Error {
     Error::validation("The requestItems parameter is required for BatchWriteItem")
 }
 
-pub(crate) fn too_many_values() -> Error {
-    Error::validation(format!(
-        "The request has more than {JSON_VALUES_MAX} JSON values; split it"
-    ))
-}
-
 pub(crate) fn too_many_other_values() -> Error {
     Error::validation(format!(
         "The request has more than {OTHER_JSON_VALUES_MAX} JSON values in keys, expressions and parameters; split it"
     ))
-}
-
-fn serialization(text: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Serialization, text)
-}
-
-pub(crate) fn not_json() -> Error {
-    serialization("")
 }
 
 pub(crate) fn not_convertible(token: &str, class: &str) -> Error {
@@ -165,10 +151,6 @@ pub(crate) fn base64_length(length: usize) -> Error {
     serialization(format!(
         "Base64 encoded length is expected a multiple of 4 bytes but found: {length}"
     ))
-}
-
-pub(crate) fn not_base64() -> Error {
-    serialization("Invalid last non-pad Base64 character dectected")
 }
 
 pub(crate) fn unknown_operation() -> Error {

@@ -16,16 +16,21 @@ mod tests;
 
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::validation::messages;
+use crate::protocol::messages::not_json;
 use crate::validation::shapes::Input;
 
 pub(crate) fn check(operation: &str, request: &Json<'_>) -> Result<()> {
     let input = input(operation).expect("every operation that is served has a model");
     if request.as_object().is_none() {
-        return Err(messages::not_json());
+        return Err(not_json());
     }
     json_types::check(input.members, request)?;
     report::first_error(input.validator, &constraints::violations(input.members, request))
+}
+
+#[cfg(test)]
+pub(crate) fn has_model(operation: &str) -> bool {
+    input(operation).is_some()
 }
 
 fn input(operation: &str) -> Option<&'static Input> {

@@ -1,8 +1,8 @@
 //! The inputs of the operations of DynamoDB Streams.
 
-use super::shapes::Shape::{Choice, Integer, Name, Structure, Text};
-use super::shapes::Validator::Plain;
-use super::shapes::{Bounds, FROM_ONE, Input, Member, Shape, input, optional, required};
+use crate::validation::shapes::Shape::{self, Choice, Integer, Name, Structure, Text};
+use crate::validation::shapes::Validator::Plain;
+use crate::validation::shapes::{Bounds, FROM_ONE, Input, Member, input, optional, required};
 
 pub(super) const INPUTS: &[Input] = &[
     input(

@@ -1,9 +1,11 @@
 //! The inputs of the operations on tables and on the service. Replicas and vector indexes are refused whatever they
 //! hold, so their members are left out.
 
-use super::shapes::Shape::{Bool, Choice, Hexadecimal, Integer, List, Long, Name, NameOrArn, Structure, Text, Time};
-use super::shapes::Validator::{Plain, Table};
-use super::shapes::{ANY, Bounds, FROM_ONE, Input, Member, Shape, TEXT, input, optional, required};
+use crate::validation::shapes::Shape::{
+    self, Bool, Choice, Hexadecimal, Integer, List, Long, Name, NameOrArn, Structure, Text, Time,
+};
+use crate::validation::shapes::Validator::{Plain, Table};
+use crate::validation::shapes::{ANY, Bounds, FROM_ONE, Input, Member, TEXT, input, optional, required};
 
 pub(super) const INPUTS: &[Input] = &[
     input("DescribeTable", Table, &[TABLE]),

@@ -5,9 +5,9 @@ use base64::prelude::BASE64_STANDARD;
 use proptest::prelude::{prop_assert_eq, proptest};
 use serde_json::{Value, json};
 
-use crate::dispatch::operations::Operation;
-use crate::protocol::error::ErrorKind;
+use crate::protocol::error::{ErrorKind, Result};
 use crate::protocol::json::Json;
+use crate::validation::arn;
 
 const FAILED: &str = "failed to satisfy constraint:";
 const ONE: &str = "1 validation error detected:";
@@ -15,7 +15,7 @@ const PATTERN: &str = "Member must satisfy regular expression pattern: [a-zA-Z0-
 const CAPACITY: &str = "Value 'X' at 'returnConsumedCapacity' failed to satisfy constraint: \
                         Member must satisfy enum value set: [INDEXES, TOTAL, NONE]";
 
-fn check(operation: &str, request: &Value) -> crate::protocol::error::Result<()> {
+fn check(operation: &str, request: &Value) -> Result<()> {
     super::check(operation, &Json::parse(request.to_string().as_bytes())?.json)
 }
 
@@ -24,13 +24,6 @@ fn invalid(operation: &str, request: Value) -> String {
     let error = check(operation, &request).unwrap_err();
     assert_eq!(error.kind, ErrorKind::Validation, "{error:?}");
     error.message
-}
-
-#[test]
-fn every_operation_that_is_served_has_a_model() {
-    for operation in Operation::all() {
-        assert!(super::input(operation.name).is_some(), "{}", operation.name);
-    }
 }
 
 #[test]
@@ -137,10 +130,7 @@ fn only_the_arn_of_a_table_stands_for_its_name() {
     assert!(invalid("Scan", request("table/Orders/index/by-date")).contains("constraint: Valid ARN format is 'arn:"));
     assert!(invalid("Scan", request("stream/Orders")).ends_with("constraint: Invalid resource type"));
     assert!(invalid("Scan", request("table/")).ends_with("ARN must have length greater than or equal to 3"));
-    assert_eq!(
-        crate::validation::arn::table_name(&crate::validation::arn::of_table("", "Orders")),
-        Ok("Orders")
-    );
+    assert_eq!(arn::table_name(&arn::of_table("", "Orders")), Ok("Orders"));
 }
 
 #[test]
@@ -253,34 +243,4 @@ fn an_error_tells_ten_violations_and_the_beginning_of_a_long_value() {
         text.len() < 30_000 && text.ends_with("less than or equal to 255"),
         "{text}"
     );
-}
-
-#[test]
-fn a_refused_operation_says_what_to_use_and_an_unknown_one_says_nothing() {
-    let error = |target| Operation::of_target(target).unwrap_err();
-    for (target, advice) in [
-        (
-            "DynamoDB_20120810.CreateBackup",
-            "Torc does not serve CreateBackup. Use `torc backup`",
-        ),
-        (
-            "DynamoDB_20120810.ImportTable",
-            "Torc does not serve ImportTable. Use `torc restore`",
-        ),
-    ] {
-        assert_eq!(error(target).kind, ErrorKind::UnknownOperation);
-        assert!(error(target).message.starts_with(advice), "{target}");
-    }
-    for target in [
-        "",
-        "GetItem",
-        "DynamoDB_20120810.Other",
-        "DynamoDB_20111205.GetItem",
-        "Other.CreateBackup",
-    ] {
-        assert_eq!(
-            (error(target).kind, &*error(target).message),
-            (ErrorKind::UnknownOperation, "")
-        );
-    }
 }

@@ -8,8 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
-use crate::validation::messages::not_base64;
-use crate::value::messages::{self, Wording};
+use crate::value::messages::{self, Wording, not_base64};
 use crate::value::{Item, Number, Set, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];

@@ -1,7 +1,7 @@
 //! Errors of attribute values.
 
 use crate::protocol::error::Error;
-use crate::protocol::messages::{QUOTE_BYTES_MAX, excerpt, invalid_parameter};
+use crate::protocol::messages::{QUOTE_BYTES_MAX, excerpt, invalid_parameter, serialization};
 
 pub(crate) fn not_a_number(text: &str) -> Error {
     Error::validation(format!(
@@ -97,4 +97,8 @@ pub(crate) fn nested_too_deeply() -> Error {
         "Nesting Levels have exceeded supported limits: Attributes in the item have nested levels beyond supported \
          limit",
     )
+}
+
+pub(crate) fn not_base64() -> Error {
+    serialization("Invalid last non-pad Base64 character dectected")
 }

@@ -4,9 +4,11 @@ use std::io::Write;
 
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
-use torc_txn::codec::Reader;
+use torc_txn::codec::{Reader, put_bytes};
 
 use crate::limits::NESTING_MAX;
+use crate::protocol::reply::{ITEM_FOLLOWS, Member};
+use crate::value::Item;
 use crate::value::stored::{self, StoredItem};
 
 pub(crate) fn write_item(item: &StoredItem, out: &mut Vec<u8>) -> Option<()> {
@@ -74,4 +76,17 @@ fn number(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
 
 fn binary(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
     write!(out, "\"{}\"", Base64Display::new(from.slice()?, &BASE64_STANDARD)).ok()
+}
+
+impl Member for StoredItem {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(ITEM_FOLLOWS);
+        put_bytes(out, &self.0);
+    }
+}
+
+impl Member for Item {
+    fn write(&self, out: &mut Vec<u8>) {
+        StoredItem::new(self).write(out);
+    }
 }

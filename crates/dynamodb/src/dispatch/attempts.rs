@@ -1,0 +1,122 @@
+//! Applies a write once, however many attempts at it an SDK sends. The job of the write stores the reply in an attempt
+//! record, and other attempts answer with that. `idempotency::records` has the layout.
+
+use bytes::Bytes;
+use torc_txn::Name;
+use torc_txn::codec::{Reader, put_number};
+
+use crate::command::Task;
+use crate::dispatch::job::Request;
+use crate::idempotency::records::{ATTEMPT, load, record_name, store};
+use crate::items::{self, Unprocessed};
+use crate::mutants::{Mutant, active};
+use crate::protocol::caller::Attempt;
+use crate::protocol::error::{ErrorKind, Result};
+use crate::protocol::job_errors::damaged;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::storage::names::Hash;
+
+/// How a write has ended.
+#[derive(Debug, Default, PartialEq)]
+struct Ending {
+    /// The items themselves are not stored: each attempt brings them again.
+    unprocessed: Unprocessed,
+    /// `None` for 200.
+    error_status: Option<u16>,
+    body: Reply,
+}
+
+/// Runs a write, unless another attempt of it has ended before. Answers the HTTP status and the body.
+pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u16, Reply) {
+    let name = name_of(pool, request, attempt).await;
+    let is_retry = attempt.number > 1;
+    // The first attempt may arrive last.
+    let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
+        load(pool, &name).await
+    } else {
+        None
+    };
+    let ending = match record.as_ref().map(Ending::decode) {
+        Some(None) => Ending::of(Err(damaged())),
+        Some(Some((number, ending))) if number != attempt.number => ending,
+        // No SDK sends a number twice. It comes from a clone of the process, with the same random ids.
+        _ => {
+            let result = pool.tx.operation(run(pool, request)).await;
+            let is_stored = match &result {
+                Ok(_) => true,
+                // The SDK tries again.
+                Err(error) if error.kind.status() >= 500 => false,
+                Err(error) if matches!(error.kind, ErrorKind::LimitExceeded | ErrorKind::Throttling) => false,
+                // An earlier attempt must not apply after this refusal, nor a later one get the reply of a clone.
+                Err(_) => (is_retry && !active(Mutant::FailedRetryUnstored)) || record.is_some(),
+            };
+            let ending = Ending::of(result);
+            if is_stored {
+                store(pool, name, |out| ending.encode(attempt.number, out));
+            }
+            ending
+        }
+    };
+    match (ending.error_status, request) {
+        (None, Request::Items(items::Request::BatchWrite(batch))) => {
+            (200, batch.reply(ending.body, ending.unprocessed))
+        }
+        (status, _) => (status.unwrap_or(200), ending.body),
+    }
+}
+
+/// An item's place depends on its table's keys. A request that writes to other tables too must find its record
+/// whatever has become of that one.
+pub(crate) async fn name_of(pool: &Pool, request: &Request, attempt: Attempt) -> Name {
+    let needs = request.needs();
+    let place = if needs.iter().all(|need| need.table == needs[0].table) {
+        request.place(pool).await
+    } else {
+        Hash(attempt.id).place()
+    };
+    record_name(place, ATTEMPT, attempt.id)
+}
+
+async fn run(pool: &Pool, request: &Request) -> Result<(Reply, Unprocessed)> {
+    match request {
+        Request::Items(items::Request::BatchWrite(batch)) => Box::pin(batch.apply(pool)).await,
+        _ => Ok((request.run(pool).await?, Unprocessed::default())),
+    }
+}
+
+impl Ending {
+    fn of(result: Result<(Reply, Unprocessed)>) -> Self {
+        let error_status = result.as_ref().err().map(|error| error.kind.status());
+        let (body, unprocessed) = result.unwrap_or_else(|error| (error.body(), Unprocessed::default()));
+        Self {
+            unprocessed,
+            error_status,
+            body,
+        }
+    }
+
+    fn encode(&self, attempt: u32, out: &mut Vec<u8>) {
+        put_number(out, attempt.into());
+        if *self != Self::default() {
+            put_number(out, self.unprocessed.0.into());
+            put_number(out, self.error_status.unwrap_or(200).into());
+            out.extend_from_slice(self.body.as_bytes());
+        }
+    }
+
+    /// With the number of its attempt.
+    fn decode(record: &Bytes) -> Option<(u32, Self)> {
+        let mut from = Reader::new(record);
+        let attempt = from.number()?.try_into().ok()?;
+        if from.is_empty() {
+            return Some((attempt, Self::default()));
+        }
+        let ending = Self {
+            unprocessed: Unprocessed(from.number()?.try_into().ok()?),
+            error_status: Some(from.number()?.try_into().ok()?).filter(|status| *status != 200),
+            body: Reply::from_bytes(&from.rest()),
+        };
+        Some((attempt, ending))
+    }
+}

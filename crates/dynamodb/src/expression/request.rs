@@ -1,0 +1,61 @@
+//! Reads all expressions or legacy parameters of a request, and reports errors in the order in which AWS does.
+
+use crate::expression::parameters::{CONDITION, Expressions, FILTER, Form, KEY_CONDITION, PROJECTION, UPDATE};
+use crate::expression::placeholders::{NAMES, Placeholders, VALUES};
+use crate::expression::{compile, legacy, messages};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+
+impl Expressions {
+    /// The checks that AWS makes before it looks at the item or the key. `read` makes them too.
+    pub(crate) fn check_styles(request: &Json<'_>, form: Form) -> Result<()> {
+        let present = |members: &'static [&str]| members.iter().copied().filter(|member| request.has(member));
+        let expressions: Vec<_> = present(form.expression_members()).collect();
+        // KeyConditions goes with any expression but its successor.
+        let clashes = |member: &&str| *member != "KeyConditions" || request.has(KEY_CONDITION);
+        let legacy: Vec<_> = present(form.legacy_members()).filter(clashes).collect();
+        if !expressions.is_empty() && !legacy.is_empty() {
+            return Err(messages::mixed_styles(&legacy, &expressions));
+        }
+        if request.has(NAMES) && expressions.is_empty() {
+            return Err(messages::placeholders_without_expression(NAMES, None));
+        }
+        if form != Form::Get && request.has(VALUES) && expressions.iter().all(|member| *member == PROJECTION) {
+            let absent = (form == Form::Scan).then_some(FILTER);
+            return Err(messages::placeholders_without_expression(VALUES, absent));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn read(request: &Json<'_>, form: Form) -> Result<Self> {
+        Self::check_styles(request, form)?;
+        let mut all = legacy::read(request, form)?;
+        if form == Form::Query && !request.has("KeyConditions") && !request.has(KEY_CONDITION) {
+            return Err(messages::no_key_condition());
+        }
+        let mut placeholders = Placeholders::read(request, form)?;
+        for member in [UPDATE, CONDITION, FILTER, KEY_CONDITION, PROJECTION] {
+            let Some(text) = request
+                .text(member)
+                .filter(|_| form.expression_members().contains(&member))
+            else {
+                continue;
+            };
+            let compiler = compile::Compiler::new(member, &mut placeholders);
+            let outcome = match member {
+                UPDATE => compiler.update(text).map(|update| all.update = Some(update)),
+                PROJECTION => compiler.projection(text).map(|paths| all.projection = Some(paths)),
+                KEY_CONDITION => compiler.key_condition(text).map(|keys| all.key_condition = Some(keys)),
+                _ => compiler
+                    .condition(text)
+                    .map(|condition| all.condition = Some(condition)),
+            };
+            outcome.map_err(|error| messages::invalid(member, &error))?;
+        }
+        placeholders.check_all_are_used()?;
+        if form == Form::Query && all.key_condition.is_none() {
+            all.key_condition = Some(legacy::key_condition(request)?);
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,28 @@
+//! Derives an item's entry in a secondary index: the entry's name and its projected attributes.
+
+use torc_txn::Name;
+
+use crate::storage::bucket::Pool;
+use crate::storage::key_check::fits;
+use crate::storage::schema::{Index, Projected, Table};
+use crate::storage::work::{PASSED_BYTE_NS, VISIT_NS};
+use crate::value::{Item, StoredItem};
+
+pub(crate) type Entry = (Name, StoredItem);
+
+/// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
+/// that can't be such a key.
+pub(crate) async fn entry(pool: &Pool, table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
+    let name = entry_name(table, index, item, item_name)?;
+    let held = StoredItem::part_of(item, |name| table.projects(index, name));
+    let included = match &index.projected {
+        Projected::Include(names) => names.len(),
+        Projected::All | Projected::KeysOnly => 0,
+    };
+    (pool.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
+    Some((name, held))
+}
+
+pub(crate) fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
+    fits(index, item).then(|| table.entry_name(index, item, item_name))?
+}

@@ -1,0 +1,46 @@
+//! Decides whether attribute values can serve as the keys of a table or an index.
+
+use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use crate::storage::schema::{Index, KeyAttribute, Keys};
+use crate::value::{Item, Value};
+
+/// Why a value can't be a key.
+#[derive(Clone, Copy)]
+pub(crate) enum Fault<'a> {
+    Type(&'a Value),
+    Empty,
+    /// With the attributes before it in its half of the key.
+    Length {
+        bytes: usize,
+        bytes_max: usize,
+    },
+}
+
+/// True if none of the item's values is unfit for a key of this index.
+pub(crate) fn fits(index: &Index, item: &Item) -> bool {
+    fault(&index.keys, |name| item.get(name)).is_none()
+}
+
+/// The first fault. A missing attribute is none.
+pub(crate) fn fault<'a>(
+    keys: &'a Keys,
+    value: impl Fn(&str) -> Option<&'a Value>,
+) -> Option<(&'a KeyAttribute, Fault<'a>)> {
+    for (half, bytes_max) in [
+        (&keys.partition, PARTITION_KEY_BYTES_MAX),
+        (&keys.sort, SORT_KEY_BYTES_MAX),
+    ] {
+        let mut bytes = 0;
+        for (key, value) in half.iter().filter_map(|key| Some((key, value(&key.name)?))) {
+            bytes += value.size();
+            if value.scalar() != Some(key.scalar) {
+                return Some((key, Fault::Type(value)));
+            } else if value.size() == 0 {
+                return Some((key, Fault::Empty));
+            } else if bytes > bytes_max {
+                return Some((key, Fault::Length { bytes, bytes_max }));
+            }
+        }
+    }
+    None
+}

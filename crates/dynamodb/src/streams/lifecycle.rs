@@ -1,0 +1,127 @@
+//! Enables and disables a table's stream, and deletes the descriptions of streams whose records are all gone.
+
+use torc_txn::Walk;
+use torc_txn::feed::Topic;
+
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::storage::bucket::Pool;
+use crate::storage::names::{self, Place};
+use crate::storage::schema::{Latest, Table, View};
+use crate::streams::messages;
+use crate::streams::stream::{Stream, StreamId};
+
+/// So many ended streams are looked at whenever another one ends.
+const FORGOTTEN_AT_ONCE: u32 = 8;
+
+impl View {
+    const ALL: [Self; 4] = [Self::KeysOnly, Self::NewImage, Self::OldImage, Self::NewAndOldImages];
+
+    /// The view of the stream that a request enables.
+    pub(crate) fn of(request: &Json<'_>) -> Result<Option<Self>> {
+        let asked = request.get("StreamSpecification");
+        let Some(asked) = asked.filter(|asked| asked.bool("StreamEnabled") == Some(true)) else {
+            return Ok(None);
+        };
+        let mut all = Self::ALL.into_iter();
+        let view = all.find(|view| asked.text("StreamViewType") == Some(view.name()));
+        view.map(Some).ok_or_else(messages::no_view)
+    }
+}
+
+/// Gives a table a new stream. The caller stores the schema.
+pub(crate) async fn enable(pool: &Pool, table: &mut Table, view: View, region: &str) -> Result<()> {
+    if table.stream_topic().is_some() {
+        return Err(messages::already_enabled(&table.name));
+    } else if pool.tx.moment().lacks_feed {
+        return Err(messages::not_upgraded());
+    }
+    let id_at = |ms: u64| StreamId {
+        table: table.name.clone(),
+        label: label(ms),
+    };
+    let mut created_ms = pool.tx.moment().wall_ms;
+    while pool.tx.get(&id_at(created_ms).name()).await.is_some() {
+        created_ms += 1;
+    }
+    let stream = Stream {
+        id: id_at(created_ms),
+        region: region.into(),
+        keys: table.keys.clone(),
+        view,
+        topic: pool.tx.new_topic().await?.0,
+        created_ms,
+        ended: None,
+        ended_ms: None,
+    };
+    stream.store(pool);
+    let (label, topic) = (stream.id.label, Some(stream.topic));
+    table.stream = Some(Latest { label, view, topic });
+    Ok(())
+}
+
+/// Ends the table's stream, if it has one. The caller stores or deletes the schema.
+pub(crate) async fn disable(pool: &Pool, table: &mut Table) -> Result<()> {
+    let Some((topic, latest)) = table
+        .stream
+        .as_mut()
+        .and_then(|latest| Some((latest.topic.take()?, latest)))
+    else {
+        return Ok(());
+    };
+    let (table, label) = (table.name.clone(), latest.label.clone());
+    let id = StreamId { table, label };
+    pool.tx.close_topic(Topic(topic)).await?;
+    // A damaged description must not keep a table from being deleted.
+    if let Ok((stream, _)) = Stream::find(pool, &id).await {
+        let (ended, ended_ms) = (Some(pool.tx.last_revision()), Some(pool.tx.moment().wall_ms));
+        Stream {
+            ended,
+            ended_ms,
+            ..stream
+        }
+        .store(pool);
+    }
+    let ended = names::at(
+        names::POOL,
+        names::ENDED_STREAMS,
+        Place::default(),
+        &topic.to_be_bytes(),
+    );
+    pool.tx.put(ended, id.name());
+    forget_old(pool).await
+}
+
+async fn forget_old(pool: &Pool) -> Result<()> {
+    let (start, end) = names::bounds(&names::space(names::POOL, names::ENDED_STREAMS));
+    let mut ended = Walk::new(start, end, FORGOTTEN_AT_ONCE);
+    for _ in 0..FORGOTTEN_AT_ONCE {
+        let Some((name, stream)) = ended.next(&pool.tx).await else {
+            break;
+        };
+        let topic = names::rest(&name).try_into().map_or(0, u64::from_be_bytes);
+        if !torc_txn::names::is_name(&stream) || !stream.starts_with(&names::space(names::POOL, names::STREAMS)) {
+            continue;
+        }
+        let is_kept = match pool.tx.get(&stream).await {
+            Some(record) => Stream::if_kept(pool, &record).await.is_ok_and(|kept| kept.is_some()),
+            None => false,
+        };
+        if !is_kept && pool.tx.topic(Topic(topic)).await?.is_none() {
+            pool.tx.delete(stream);
+            pool.tx.delete(name);
+        }
+    }
+    Ok(())
+}
+
+/// `2026-11-23T16:00:00.000`.
+fn label(ms: u64) -> String {
+    let at = time::UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).unwrap_or(time::UtcDateTime::UNIX_EPOCH);
+    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
+    let (hour, minute, second) = at.as_hms();
+    format!(
+        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}",
+        ms % 1_000
+    )
+}

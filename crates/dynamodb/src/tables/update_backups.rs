@@ -1,0 +1,62 @@
+//! UpdateContinuousBackups. It has no effect, so only a lenient caller may enable point-in-time recovery.
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Mode, Task};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::tables::messages;
+use crate::tables::recovery::{Recovery, describe_backups};
+use crate::tables::settings::Settings;
+use crate::tables::target::{need, table_name};
+
+const RECOVERY_DAYS: u8 = 35;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct UpdateBackups {
+    table: String,
+    is_enabled: bool,
+    days: Option<u8>,
+}
+
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<UpdateBackups> {
+    let asked = request.get("PointInTimeRecoverySpecification").unwrap_or(&Json::Null);
+    let update = UpdateBackups {
+        table: table_name(request)?,
+        is_enabled: asked.bool("PointInTimeRecoveryEnabled") == Some(true),
+        days: asked.integer("RecoveryPeriodInDays").map(|days| days as u8),
+    };
+    if !update.is_enabled && update.days.is_some() {
+        return Err(messages::period_without_recovery());
+    }
+    if update.is_enabled && !caller.is_lenient {
+        return Err(messages::recovery_refused());
+    }
+    Ok(update)
+}
+
+impl Task for UpdateBackups {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Manage, &self.table)
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let table = pool.find(&self.table).await?;
+        let table = table.ok_or_else(|| messages::no_table_to_back_up(&self.table))?;
+        let (mut settings, now_ms) = (Settings::read(pool, &table).await?, pool.tx.moment().wall_ms);
+        let old = settings.recovery;
+        settings.recovery = self.is_enabled.then(|| Recovery {
+            since_ms: old.map_or(now_ms, |old| old.since_ms),
+            days: self.days.or(old.map(|old| old.days)).unwrap_or(RECOVERY_DAYS),
+        });
+        settings.write(pool, &table)?;
+        Ok(describe_backups(settings.recovery, now_ms))
+    }
+}

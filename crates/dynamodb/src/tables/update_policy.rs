@@ -1,0 +1,76 @@
+//! PutResourcePolicy and DeleteResourcePolicy.
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Mode, Task};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::tables::messages;
+use crate::tables::policy::{Policy, checked};
+use crate::tables::settings::Settings;
+use crate::tables::target::{Resource, existing, need};
+
+/// The revision that a table without a policy is expected to have.
+const NO_POLICY: &str = "NO_POLICY";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct UpdatePolicy {
+    resource: Resource,
+    /// `None` deletes it.
+    text: Option<String>,
+    expected_revision: Option<String>,
+}
+
+pub(super) fn put(request: &Json<'_>, caller: &Caller<'_>) -> Result<UpdatePolicy> {
+    update(request, caller, Some(request.text("Policy").unwrap_or_default()))
+}
+
+pub(super) fn delete(request: &Json<'_>, caller: &Caller<'_>) -> Result<UpdatePolicy> {
+    update(request, caller, None)
+}
+
+fn update(request: &Json<'_>, caller: &Caller<'_>, text: Option<&str>) -> Result<UpdatePolicy> {
+    if !caller.is_lenient {
+        return Err(messages::policy_operation_refused());
+    }
+    let update = UpdatePolicy {
+        resource: Resource::of(request)?,
+        text: text.map(checked).transpose()?,
+        expected_revision: request.text("ExpectedRevisionId").map(String::from),
+    };
+    Ok(update)
+}
+
+impl Task for UpdatePolicy {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Manage, &self.resource.table)
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let table = existing(pool, &self.resource.table).await?;
+        let mut settings = Settings::read(pool, &table).await?;
+        let old = settings.policy.take();
+        let revision = old.as_ref().map(|old| old.revision.to_string());
+        match (self.expected_revision.as_deref(), &revision) {
+            (None, _) | (Some(NO_POLICY), None) => {}
+            (Some(expected), Some(revision)) if expected == revision => {}
+            (Some(NO_POLICY), Some(revision)) => return Err(messages::unexpected_policy(&table.name, revision)),
+            (Some(expected), Some(revision)) => return Err(messages::other_policy(&table.name, expected, revision)),
+            (Some(_), None) => return Err(messages::no_policy(&self.resource.arn)),
+        }
+        settings.policy = self.text.as_ref().map(|text| match &old {
+            Some(old) if old.text == *text => old.clone(),
+            old => Policy::new(text, old.as_ref(), pool.tx.moment().wall_ms),
+        });
+        settings.write(pool, &table)?;
+        let new = settings.policy.map(|new| new.revision.to_string());
+        Ok(Reply::new().with_some("RevisionId", new.or(revision)))
+    }
+}

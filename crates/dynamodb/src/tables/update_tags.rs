@@ -1,0 +1,78 @@
+//! TagResource and UntagResource. A request changes all the tags that it names, or none.
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Mode, Task};
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::job_errors;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Pool;
+use crate::tables::messages;
+use crate::tables::settings::Settings;
+use crate::tables::tags::Tags;
+use crate::tables::target::{Resource, need};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct UpdateTags {
+    resource: Resource,
+    change: Change,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Change {
+    Add(Tags),
+    Remove(Vec<String>),
+}
+
+pub(super) fn tag(request: &Json<'_>) -> Result<UpdateTags> {
+    let (resource, tags) = (Resource::of(request)?, Tags::of(request)?);
+    if tags.0.is_empty() {
+        return Err(messages::no_tags());
+    }
+    let change = Change::Add(tags);
+    Ok(UpdateTags { resource, change })
+}
+
+pub(super) fn untag(request: &Json<'_>) -> Result<UpdateTags> {
+    let (resource, keys) = (Resource::of(request)?, request.list("TagKeys").unwrap_or_default());
+    if keys.is_empty() {
+        return Err(messages::no_tag_keys());
+    }
+    let change = Change::Remove(keys.iter().filter_map(Json::as_text).map(String::from).collect());
+    Ok(UpdateTags { resource, change })
+}
+
+impl Task for UpdateTags {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Manage, &self.resource.table)
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let table = pool.find(&self.resource.table).await?;
+        let table = table.ok_or_else(|| match self.change {
+            Change::Add(_) => messages::no_resource(&self.resource.arn),
+            Change::Remove(_) => job_errors::no_table(),
+        })?;
+        let mut settings = Settings::read(pool, &table).await?;
+        match &self.change {
+            Change::Add(tags) => {
+                pool.check_space()?;
+                settings.tags.add(tags)?;
+            }
+            Change::Remove(keys) => {
+                for key in keys {
+                    settings.tags.0.retain(|(known, _)| known != key);
+                    pool.tx.work(1).await;
+                }
+            }
+        }
+        settings.write(pool, &table)?;
+        Ok(Reply::new())
+    }
+}
