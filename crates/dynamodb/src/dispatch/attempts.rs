@@ -5,21 +5,22 @@ use bytes::Bytes;
 use torc_txn::Name;
 use torc_txn::codec::{Reader, put_number};
 
-use crate::command::Task;
+use crate::command::Command;
 use crate::dispatch::job::Request;
+use crate::dispatch::response::StatusReply;
 use crate::idempotency::records::{ATTEMPT, load, record_name, store};
-use crate::items::{self, Unprocessed};
+use crate::items::{self, Applied, Unprocessed};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Attempt;
 use crate::protocol::error::{ErrorKind, Result};
 use crate::protocol::job_errors::damaged;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names::Hash;
 
 /// How a write has ended.
 #[derive(Debug, Default, PartialEq)]
-struct Ending {
+struct AttemptOutcome {
     /// The items themselves are not stored: each attempt brings them again.
     unprocessed: Unprocessed,
     /// `None` for 200.
@@ -28,21 +29,21 @@ struct Ending {
 }
 
 /// Runs a write, unless another attempt of it has ended before. Answers the HTTP status and the body.
-pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u16, Reply) {
-    let name = name_of(pool, request, attempt).await;
+pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -> StatusReply {
+    let name = name_of(bucket, request, attempt).await;
     let is_retry = attempt.number > 1;
     // The first attempt may arrive last.
     let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
-        load(pool, &name).await
+        load(bucket, &name).await
     } else {
         None
     };
-    let ending = match record.as_ref().map(Ending::decode) {
-        Some(None) => Ending::of(Err(damaged())),
-        Some(Some((number, ending))) if number != attempt.number => ending,
+    let outcome = match record.as_ref().map(AttemptOutcome::decode) {
+        Some(None) => AttemptOutcome::of(Err(damaged())),
+        Some(Some((number, outcome))) if number != attempt.number => outcome,
         // No SDK sends a number twice. It comes from a clone of the process, with the same random ids.
         _ => {
-            let result = pool.tx.operation(run(pool, request)).await;
+            let result = bucket.tx.operation(run(bucket, request)).await;
             let is_stored = match &result {
                 Ok(_) => true,
                 // The SDK tries again.
@@ -51,44 +52,57 @@ pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u
                 // An earlier attempt must not apply after this refusal, nor a later one get the reply of a clone.
                 Err(_) => (is_retry && !active(Mutant::FailedRetryUnstored)) || record.is_some(),
             };
-            let ending = Ending::of(result);
+            let outcome = AttemptOutcome::of(result);
             if is_stored {
-                store(pool, name, |out| ending.encode(attempt.number, out));
+                store(bucket, name, |out| outcome.encode(attempt.number, out));
             }
-            ending
+            outcome
         }
     };
-    match (ending.error_status, request) {
-        (None, Request::Items(items::Request::BatchWrite(batch))) => {
-            (200, batch.reply(ending.body, ending.unprocessed))
-        }
-        (status, _) => (status.unwrap_or(200), ending.body),
+    match (outcome.error_status, request) {
+        (None, Request::Items(items::Request::BatchWrite(batch))) => StatusReply {
+            status: 200,
+            body: batch.reply(outcome.body, outcome.unprocessed),
+        },
+        (status, _) => StatusReply {
+            status: status.unwrap_or(200),
+            body: outcome.body,
+        },
     }
 }
 
 /// An item's place depends on its table's keys. A request that writes to other tables too must find its record
 /// whatever has become of that one.
-pub(crate) async fn name_of(pool: &Pool, request: &Request, attempt: Attempt) -> Name {
+pub(crate) async fn name_of(bucket: &Bucket, request: &Request, attempt: Attempt) -> Name {
     let needs = request.needs();
-    let place = if needs.iter().all(|need| need.table == needs[0].table) {
-        request.place(pool).await
+    let hash_prefix = if needs.iter().all(|need| need.table == needs[0].table) {
+        request.hash_prefix(bucket).await
     } else {
-        Hash(attempt.id).place()
+        Hash(attempt.id).hash_prefix()
     };
-    record_name(place, ATTEMPT, attempt.id)
+    record_name(hash_prefix, ATTEMPT, attempt.id)
 }
 
-async fn run(pool: &Pool, request: &Request) -> Result<(Reply, Unprocessed)> {
+async fn run(bucket: &Bucket, request: &Request) -> Result<Applied> {
     match request {
-        Request::Items(items::Request::BatchWrite(batch)) => Box::pin(batch.apply(pool)).await,
-        _ => Ok((request.run(pool).await?, Unprocessed::default())),
+        Request::Items(items::Request::BatchWrite(batch)) => Box::pin(batch.apply(bucket)).await,
+        _ => Ok(Applied {
+            reply: request.run(bucket).await?,
+            unprocessed: Unprocessed::default(),
+        }),
     }
 }
 
-impl Ending {
-    fn of(result: Result<(Reply, Unprocessed)>) -> Self {
+impl AttemptOutcome {
+    fn of(result: Result<Applied>) -> Self {
         let error_status = result.as_ref().err().map(|error| error.kind.status());
-        let (body, unprocessed) = result.unwrap_or_else(|error| (error.body(), Unprocessed::default()));
+        let Applied {
+            reply: body,
+            unprocessed,
+        } = result.unwrap_or_else(|error| Applied {
+            reply: error.body(),
+            unprocessed: Unprocessed::default(),
+        });
         Self {
             unprocessed,
             error_status,
@@ -112,11 +126,11 @@ impl Ending {
         if from.is_empty() {
             return Some((attempt, Self::default()));
         }
-        let ending = Self {
+        let outcome = Self {
             unprocessed: Unprocessed(from.number()?.try_into().ok()?),
             error_status: Some(from.number()?.try_into().ok()?).filter(|status| *status != 200),
             body: Reply::from_bytes(&from.rest()),
         };
-        Some((attempt, ending))
+        Some((attempt, outcome))
     }
 }

@@ -4,13 +4,13 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::{Job, JobWriter, Language};
 
-use crate::command::{Mode, Task, tasks};
+use crate::command::{Command, Mode, commands};
 use crate::dispatch::language::DynamoDb;
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::{Attempt, Need, TableNames};
 use crate::tables::{self, Inventory, Restore};
 
-tasks! {
+commands! {
     Request {
         Tables(tables::Request),
         Items(crate::items::Request),
@@ -33,8 +33,8 @@ impl Envelope {
     pub(crate) fn of(job: &Job) -> Option<Self> {
         let body = job.body().rest();
         let (envelope, rest): (Self, _) = postcard::take_from_bytes(&body).ok()?;
-        let is_sound = rest.is_empty() && job.may_write() == (envelope.request.mode() == Mode::Write);
-        is_sound.then_some(envelope)
+        let is_valid = rest.is_empty() && job.may_write() == (envelope.request.mode() == Mode::Write);
+        is_valid.then_some(envelope)
     }
 }
 

@@ -8,11 +8,11 @@ use torc_txn::feed::Write;
 use torc_txn::groups::Plan;
 use torc_txn::{Job, Language, LanguageId, Name, Tx};
 
-use crate::command::Task;
+use crate::command::Command;
 use crate::dispatch::attempts;
 use crate::dispatch::job::{Call, Envelope, Request};
-use crate::dispatch::response::Outcome;
-use crate::storage::bucket::Pool;
+use crate::dispatch::response::{EncodedReply, StatusReply};
+use crate::storage::bucket::Bucket;
 use crate::sweep;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,18 +28,18 @@ impl Language for DynamoDb {
     }
 
     async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Plan {
-        let (pool, mut plan) = (Pool::new(tx), Plan::default());
+        let (bucket, mut plan) = (Bucket::new(tx), Plan::default());
         if let Some(Envelope { attempt, request }) = Envelope::of(job) {
-            request.plan(&pool, &mut plan).await;
+            request.plan(&bucket, &mut plan).await;
             if let Some(attempt) = attempt {
-                plan.read(attempts::name_of(&pool, &request, attempt).await);
+                plan.read(attempts::name_of(&bucket, &request, attempt).await);
             }
         }
         plan
     }
 
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
-        sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
+        sweep::on_writes(&Bucket::new(tx.clone()), writes, are_adopted)
     }
 
     fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
@@ -48,27 +48,30 @@ impl Language for DynamoDb {
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
         let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
-        let pool = Pool::new(tx);
-        let (status, body) = match attempt.filter(|_| job.may_write()) {
-            Some(attempt) => attempts::once(&pool, &request, attempt).await,
-            None => match pool.tx.operation(request.run(&pool)).await {
-                Ok(reply) => (200, reply),
-                Err(error) => (error.kind.status(), error.body()),
+        let bucket = Bucket::new(tx);
+        let StatusReply { status, body } = match attempt.filter(|_| job.may_write()) {
+            Some(attempt) => attempts::once(&bucket, &request, attempt).await,
+            None => match bucket.tx.operation(request.run(&bucket)).await {
+                Ok(body) => StatusReply { status: 200, body },
+                Err(error) => StatusReply {
+                    status: error.kind.status(),
+                    body: error.body(),
+                },
             },
         };
-        pool.tx.reply(|out, _| {
+        bucket.tx.reply(|out, _| {
             body.write_outcome(status, out);
             true
         })
     }
 
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
-        replies.extend_from_slice(&Outcome::from(&Err(error.into())).0);
+        replies.extend_from_slice(&EncodedReply::from(&Err(error.into())).0);
     }
 
     async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        let pool = Pool::new(tx);
-        let submit = |request| pool.tx.run_apart(Call::new(Request::Sweep(request), None).job);
-        sweep::piece(&pool, submit).await
+        let bucket = Bucket::new(tx);
+        let submit = |request| bucket.tx.run_apart(Call::new(Request::Sweep(request), None).job);
+        sweep::run_piece(&bucket, submit).await
     }
 }

@@ -3,7 +3,7 @@
 use torc_txn::{Ending, Languages, Memory};
 
 use crate::dispatch::language::DynamoDb;
-use crate::dispatch::operations::{Operation, Plan};
+use crate::dispatch::operations::{Operation, RequestPlan};
 use crate::dispatch::response::Response;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::Result;
@@ -26,8 +26,8 @@ impl InMemory {
     fn serve(&mut self, target: &str, body: &[u8], caller: &Caller<'_>) -> Result<Response> {
         let operation = Operation::of_target(target)?;
         let call = match operation.plan(body, caller)? {
-            Plan::Answer(response) => return Ok(response),
-            Plan::Call(call) => call,
+            RequestPlan::Answer(response) => return Ok(response),
+            RequestPlan::Call(call) => call,
         };
         match self.0.call(&call.job).ending {
             Ending::Answered(replies) => Ok(operation.respond(&replies)),

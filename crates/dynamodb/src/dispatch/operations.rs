@@ -38,7 +38,7 @@ enum Compiled {
 }
 
 #[derive(Clone, Debug)]
-pub enum Plan {
+pub enum RequestPlan {
     Answer(Response),
     Call(Call),
 }
@@ -63,7 +63,7 @@ impl Operation {
         found.ok_or_else(|| unsupported::error(target))
     }
 
-    pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<Plan> {
+    pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<RequestPlan> {
         let Parsed { json, is_cut, values } = Json::parse(body)?;
         validation::check(self.name, &json)?;
         let is_over = |values: usize| values > OTHER_JSON_VALUES_MAX;
@@ -76,8 +76,8 @@ impl Operation {
             return Err(value_messages::nested_too_deeply());
         }
         Ok(match compiled {
-            Compiled::Reply(reply) => Plan::Answer(Response::of_result(&Ok(reply))),
-            Compiled::Request(request) => Plan::Call(Call::new(request, caller.attempt)),
+            Compiled::Reply(reply) => RequestPlan::Answer(Response::of_result(&Ok(reply))),
+            Compiled::Request(request) => RequestPlan::Call(Call::new(request, caller.attempt)),
         })
     }
 

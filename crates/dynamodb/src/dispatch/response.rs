@@ -9,11 +9,17 @@ use crate::protocol::job_errors::unreadable_reply;
 use crate::protocol::reply::{ITEM_FOLLOWS, Reply};
 use crate::value::{StoredItem, write_item};
 
+/// The reply to a request, or the body of its error, with the HTTP status.
+pub(super) struct StatusReply {
+    pub status: u16,
+    pub body: Reply,
+}
+
 /// How an operation has ended, as it travels and is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outcome(pub Bytes);
+pub(crate) struct EncodedReply(pub Bytes);
 
-impl From<&Result<Reply>> for Outcome {
+impl From<&Result<Reply>> for EncodedReply {
     fn from(result: &Result<Reply>) -> Self {
         let mut out = Vec::new();
         match result {
@@ -38,7 +44,7 @@ impl Response {
     }
 
     pub(crate) fn of_result(result: &Result<Reply>) -> Self {
-        Self::of(&Replies(Outcome::from(result).0))
+        Self::of(&Replies(EncodedReply::from(result).0))
     }
 
     fn read(outcome: &Bytes) -> Option<Self> {
@@ -66,7 +72,7 @@ impl From<Error> for Response {
 mod tests {
     use torc_txn::Replies;
 
-    use super::{Outcome, Reply, Response};
+    use super::{EncodedReply, Reply, Response};
     use crate::protocol::error::{Error, ErrorKind};
     use crate::value::{Item, Value};
 
@@ -84,7 +90,7 @@ mod tests {
             .with("Items", vec![item()])
             .and(&Reply::new().with("Text", "\u{1}")));
         let bytes = b"\xc8\x01{\"Items\":[\x01\x07\x02\x01\x01aS\x01\x01],\"Text\":\"\\u0001\"}";
-        assert_eq!(Outcome::from(&reply).0, &bytes[..]);
+        assert_eq!(EncodedReply::from(&reply).0, &bytes[..]);
         let json = r#"{"Items":[{"a":{"S":"\u0001"}}],"Text":"\u0001"}"#;
         assert_eq!(text(Response::of_result(&reply)), (200, json.into()));
     }

@@ -14,7 +14,7 @@ use crate::expression::placeholders::Placeholders;
 use crate::expression::projection::Projection;
 use crate::expression::reserved::is_reserved;
 use crate::expression::tokens::{Kind, Token};
-use crate::expression::update::{Action, Piece, Update};
+use crate::expression::update::{FormulaTerm, Update, UpdateAction};
 use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
 use crate::protocol::error::Result;
 use crate::value::Value;
@@ -99,8 +99,8 @@ impl<'a, 'request> Compiler<'a, 'request> {
         let (mut stack, mut actions, mut sections) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(node) = nodes.next() {
             match node {
-                Node::Path(elements) => stack.push(vec![Piece::Path(self.path(&elements)?)]),
-                Node::Value(placeholder) => stack.push(vec![Piece::Constant(self.constant(placeholder)?)]),
+                Node::Path(elements) => stack.push(vec![FormulaTerm::Path(self.path(&elements)?)]),
+                Node::Value(placeholder) => stack.push(vec![FormulaTerm::Constant(self.constant(placeholder)?)]),
                 Node::Call { name, operands, .. } => {
                     let is_nested = !matches!(nodes.peek(), Some(Node::Action(_)));
                     let formula = self.formula(name, last(&mut stack, operands), is_nested)?;
@@ -188,13 +188,13 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Term::checked(test, operands, &self.constants, self.placeholders.wording)
     }
 
-    fn formula(&self, name: &str, operands: Vec<Vec<Piece>>, is_nested: bool) -> Result<Vec<Piece>> {
+    fn formula(&self, name: &str, operands: Vec<Vec<FormulaTerm>>, is_nested: bool) -> Result<Vec<FormulaTerm>> {
         let (operator, wanted) = match name {
-            "+" => (Piece::Plus, Some("N")),
-            "-" => (Piece::Minus, Some("N")),
-            "if_not_exists" => (Piece::IfNotExists, None),
+            "+" => (FormulaTerm::Plus, Some("N")),
+            "-" => (FormulaTerm::Minus, Some("N")),
+            "if_not_exists" => (FormulaTerm::IfNotExists, None),
             "list_append" if is_nested => return Err(messages::misplaced_function(name)),
-            "list_append" => (Piece::ListAppend, Some("L")),
+            "list_append" => (FormulaTerm::ListAppend, Some("L")),
             _ if name == "size" || TESTS.iter().any(|(test, _)| test.name() == name) => {
                 return Err(messages::foreign_function("an update", name));
             }
@@ -203,11 +203,11 @@ impl<'a, 'request> Compiler<'a, 'request> {
         if operands.len() != 2 {
             return Err(messages::operand_count(name, operands.len()));
         }
-        if operator == Piece::IfNotExists && !matches!(operands[0][..], [Piece::Path(_)]) {
+        if operator == FormulaTerm::IfNotExists && !matches!(operands[0][..], [FormulaTerm::Path(_)]) {
             return Err(messages::path_required(name));
         }
         for operand in &operands {
-            if let (&[Piece::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
+            if let (&[FormulaTerm::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
                 check_types(name, &[Operand::Constant(position)], &self.constants, &[wanted])?;
             }
         }
@@ -215,20 +215,20 @@ impl<'a, 'request> Compiler<'a, 'request> {
     }
 
     /// The operands are the target and, unless it is `REMOVE`, a value.
-    fn action(&self, section: &str, operands: Vec<Vec<Piece>>) -> (Path, Result<Action>) {
-        let mut pieces = operands.into_iter().flatten();
-        let Some(Piece::Path(target)) = pieces.next() else {
+    fn action(&self, section: &str, operands: Vec<Vec<FormulaTerm>>) -> (Path, Result<UpdateAction>) {
+        let mut terms = operands.into_iter().flatten();
+        let Some(FormulaTerm::Path(target)) = terms.next() else {
             unreachable!("the grammar begins an action with a path");
         };
-        let formula: Vec<_> = pieces.collect();
+        let formula: Vec<_> = terms.collect();
         let action = match (section, formula.as_slice()) {
-            ("ADD" | "DELETE", &[Piece::Constant(position)]) => match (section, &self.constants[position]) {
-                ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Add(position),
-                (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Delete(position),
+            ("ADD" | "DELETE", &[FormulaTerm::Constant(position)]) => match (section, &self.constants[position]) {
+                ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => UpdateAction::Add(position),
+                (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => UpdateAction::Delete(position),
                 (_, value) => return (target, Err(messages::action_type(section, value))),
             },
-            (_, []) => Action::Remove,
-            _ => Action::Set(formula),
+            (_, []) => UpdateAction::Remove,
+            _ => UpdateAction::Set(formula),
         };
         (target, Ok(action))
     }

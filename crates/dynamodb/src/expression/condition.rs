@@ -10,7 +10,7 @@ use crate::expression::messages;
 use crate::expression::path::Path;
 use crate::limits::CONDITION_OPERANDS_MAX;
 use crate::protocol::error::Result;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::work::VISIT_NS;
 use crate::value::{Item, Value};
 
@@ -105,11 +105,11 @@ impl Condition {
 
     /// An absent item is an empty one. Each test may read all of an item, so it pauses between them, and fails once the
     /// job has no work left.
-    pub(crate) async fn holds(&self, pool: &Pool, item: &Item) -> Result<bool> {
+    pub(crate) async fn holds(&self, bucket: &Bucket, item: &Item) -> Result<bool> {
         let mut stack = Vec::new();
         for term in &self.terms {
-            pool.spend(self.work_ns(term, item)).await;
-            pool.check_work()?;
+            bucket.spend(self.work_ns(term, item)).await;
+            bucket.check_work()?;
             if self.evaluate(term, item, &mut stack).is_none() {
                 return Ok(false);
             }

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use crate::expression::condition::{Condition, Operand, Term, Test};
 use crate::expression::key_condition::{KeyCondition, KeyTest};
 use crate::expression::messages;
-use crate::expression::parameters::{Expressions, Form};
+use crate::expression::parameters::{Expressions, RequestKind};
 use crate::expression::path::Path;
 use crate::expression::projection::Projection;
-use crate::expression::update::{Action, Piece, Update};
+use crate::expression::update::{FormulaTerm, Update, UpdateAction};
 use crate::limits::{KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
@@ -25,21 +25,21 @@ struct Comparison {
 }
 
 /// All but `KeyConditions`, which AWS checks last.
-pub(super) fn read(request: &Json<'_>, form: Form) -> Result<Expressions> {
+pub(super) fn read(request: &Json<'_>, kind: RequestKind) -> Result<Expressions> {
     let mut all = Expressions::default();
-    if form == Form::Update {
+    if kind == RequestKind::Update {
         all.update = request.has("AttributeUpdates").then(|| update(request)).transpose()?;
     }
-    if matches!(form, Form::Get | Form::Scan) {
+    if matches!(kind, RequestKind::Get | RequestKind::Scan) {
         all.projection = projection(request)?;
     }
-    all.condition = match form {
-        Form::Get => None,
-        Form::Write | Form::Update => condition(request, "Expected", expectation)?,
-        Form::Query => condition(request, "QueryFilter", |_, json| comparison(json))?,
-        Form::Scan => condition(request, "ScanFilter", |_, json| comparison(json))?,
+    all.condition = match kind {
+        RequestKind::Get => None,
+        RequestKind::Write | RequestKind::Update => condition(request, "Expected", expectation)?,
+        RequestKind::Query => condition(request, "QueryFilter", |_, json| comparison(json))?,
+        RequestKind::Scan => condition(request, "ScanFilter", |_, json| comparison(json))?,
     };
-    if form == Form::Query {
+    if kind == RequestKind::Query {
         all.projection = projection(request)?;
     }
     Ok(all)
@@ -109,12 +109,12 @@ fn update(request: &Json<'_>) -> Result<Update> {
         let is_set = matches!(value, Some(Value::Ss(_) | Value::Ns(_) | Value::Bs(_)));
         let position = constants.len();
         let action = match (json.text("Action").unwrap_or("PUT"), &value) {
-            ("DELETE", None) => Action::Remove,
+            ("DELETE", None) => UpdateAction::Remove,
             (_, None) => return Err(messages::action_without_value()),
-            ("PUT", _) => Action::Set(vec![Piece::Constant(position)]),
-            ("DELETE", _) if is_set => Action::Delete(position),
+            ("PUT", _) => UpdateAction::Set(vec![FormulaTerm::Constant(position)]),
+            ("DELETE", _) if is_set => UpdateAction::Delete(position),
             ("DELETE", Some(value)) => return Err(messages::legacy_action_type("DELETE action with value", value)),
-            ("ADD", Some(value)) if is_set || matches!(value, Value::N(_) | Value::L(_)) => Action::Add(position),
+            ("ADD", Some(value)) if is_set || matches!(value, Value::N(_) | Value::L(_)) => UpdateAction::Add(position),
             (action, Some(value)) => return Err(messages::legacy_action_type(&format!("{action} action"), value)),
         };
         actions.push((path(name)?, action));

@@ -27,7 +27,7 @@ mod update;
 
 pub(crate) use condition::{Condition, Operand, Term, Test};
 pub(crate) use key_condition::{KeyCondition, KeyTest};
-pub(crate) use parameters::{Expressions, Form};
+pub(crate) use parameters::{Expressions, RequestKind};
 pub(crate) use path::{Path, Step, check_disjoint};
 pub(crate) use projection::Projection;
-pub(crate) use update::{Action, Piece, Update};
+pub(crate) use update::{FormulaTerm, Update, UpdateAction};

@@ -13,7 +13,7 @@ pub(super) const UPDATE: &str = "UpdateExpression";
 
 /// What kind of request it is, and so which members it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum RequestKind {
     Get,
     /// Put, Delete or ConditionCheck.
     Write,
@@ -22,7 +22,7 @@ pub(crate) enum Form {
     Scan,
 }
 
-impl Form {
+impl RequestKind {
     /// In the order in which errors list them.
     pub(super) fn expression_members(self) -> &'static [&'static str] {
         match self {

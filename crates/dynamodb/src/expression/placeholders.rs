@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::expression::messages;
-use crate::expression::parameters::Form;
+use crate::expression::parameters::RequestKind;
 use crate::expression::tokens::word_length;
 use crate::limits::{PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
 use crate::protocol::error::Result;
@@ -30,8 +30,8 @@ pub(super) struct Placeholders<'a> {
 }
 
 impl<'a> Placeholders<'a> {
-    pub(super) fn read(request: &'a Json<'_>, form: Form) -> Result<Self> {
-        let wording = if form == Form::Scan {
+    pub(super) fn read(request: &'a Json<'_>, kind: RequestKind) -> Result<Self> {
+        let wording = if kind == RequestKind::Scan {
             Wording::Older
         } else {
             Wording::Newer
@@ -40,8 +40,8 @@ impl<'a> Placeholders<'a> {
             let name = json.as_text().filter(|name| !name.is_empty());
             name.ok_or_else(|| messages::invalid_placeholder(NAMES, key, empty_name()))
         })?;
-        let values = match form {
-            Form::Get => Entries::new(),
+        let values = match kind {
+            RequestKind::Get => Entries::new(),
             _ => entries(request, VALUES, wording, |key, json| {
                 Value::from_json_in(json, wording).map_err(|error| match wording {
                     Wording::Older => messages::invalid_placeholder(VALUES, key, error),

@@ -1,6 +1,6 @@
 //! Reads all expressions or legacy parameters of a request, and reports errors in the order in which AWS does.
 
-use crate::expression::parameters::{CONDITION, Expressions, FILTER, Form, KEY_CONDITION, PROJECTION, UPDATE};
+use crate::expression::parameters::{CONDITION, Expressions, FILTER, KEY_CONDITION, PROJECTION, RequestKind, UPDATE};
 use crate::expression::placeholders::{NAMES, Placeholders, VALUES};
 use crate::expression::{compile, legacy, messages};
 use crate::protocol::error::Result;
@@ -8,36 +8,36 @@ use crate::protocol::json::Json;
 
 impl Expressions {
     /// The checks that AWS makes before it looks at the item or the key. `read` makes them too.
-    pub(crate) fn check_styles(request: &Json<'_>, form: Form) -> Result<()> {
+    pub(crate) fn check_styles(request: &Json<'_>, kind: RequestKind) -> Result<()> {
         let present = |members: &'static [&str]| members.iter().copied().filter(|member| request.has(member));
-        let expressions: Vec<_> = present(form.expression_members()).collect();
+        let expressions: Vec<_> = present(kind.expression_members()).collect();
         // KeyConditions goes with any expression but its successor.
         let clashes = |member: &&str| *member != "KeyConditions" || request.has(KEY_CONDITION);
-        let legacy: Vec<_> = present(form.legacy_members()).filter(clashes).collect();
+        let legacy: Vec<_> = present(kind.legacy_members()).filter(clashes).collect();
         if !expressions.is_empty() && !legacy.is_empty() {
             return Err(messages::mixed_styles(&legacy, &expressions));
         }
         if request.has(NAMES) && expressions.is_empty() {
             return Err(messages::placeholders_without_expression(NAMES, None));
         }
-        if form != Form::Get && request.has(VALUES) && expressions.iter().all(|member| *member == PROJECTION) {
-            let absent = (form == Form::Scan).then_some(FILTER);
+        if kind != RequestKind::Get && request.has(VALUES) && expressions.iter().all(|member| *member == PROJECTION) {
+            let absent = (kind == RequestKind::Scan).then_some(FILTER);
             return Err(messages::placeholders_without_expression(VALUES, absent));
         }
         Ok(())
     }
 
-    pub(crate) fn read(request: &Json<'_>, form: Form) -> Result<Self> {
-        Self::check_styles(request, form)?;
-        let mut all = legacy::read(request, form)?;
-        if form == Form::Query && !request.has("KeyConditions") && !request.has(KEY_CONDITION) {
+    pub(crate) fn read(request: &Json<'_>, kind: RequestKind) -> Result<Self> {
+        Self::check_styles(request, kind)?;
+        let mut all = legacy::read(request, kind)?;
+        if kind == RequestKind::Query && !request.has("KeyConditions") && !request.has(KEY_CONDITION) {
             return Err(messages::no_key_condition());
         }
-        let mut placeholders = Placeholders::read(request, form)?;
+        let mut placeholders = Placeholders::read(request, kind)?;
         for member in [UPDATE, CONDITION, FILTER, KEY_CONDITION, PROJECTION] {
             let Some(text) = request
                 .text(member)
-                .filter(|_| form.expression_members().contains(&member))
+                .filter(|_| kind.expression_members().contains(&member))
             else {
                 continue;
             };
@@ -53,7 +53,7 @@ impl Expressions {
             outcome.map_err(|error| messages::invalid(member, &error))?;
         }
         placeholders.check_all_are_used()?;
-        if form == Form::Query && all.key_condition.is_none() {
+        if kind == RequestKind::Query && all.key_condition.is_none() {
             all.key_condition = Some(legacy::key_condition(request)?);
         }
         Ok(all)

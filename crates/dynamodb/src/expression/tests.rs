@@ -8,10 +8,10 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::expression::condition::{Condition, Operand, Term, Test};
-use crate::expression::parameters::{CONDITION, Expressions, Form, KEY_CONDITION, PROJECTION, UPDATE};
+use crate::expression::parameters::{CONDITION, Expressions, KEY_CONDITION, PROJECTION, RequestKind, UPDATE};
 use crate::expression::path::{Path, Step, check_disjoint};
 use crate::expression::projection::Projection;
-use crate::expression::update::{Action, Piece, Update};
+use crate::expression::update::{FormulaTerm, Update, UpdateAction};
 use crate::limits::{CONDITION_OPERANDS_MAX, ITEM_BYTES_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
@@ -25,14 +25,14 @@ fn read(member: &str, text: &str) -> Result<Expressions> {
             request["ExpressionAttributeValues"][key] = value;
         }
     }
-    let form = match member {
-        CONDITION | UPDATE => Form::Update,
-        _ => Form::Query,
+    let kind = match member {
+        CONDITION | UPDATE => RequestKind::Update,
+        _ => RequestKind::Query,
     };
     if member == PROJECTION {
         request["KeyConditions"] = json!({"k": {"ComparisonOperator": "EQ", "AttributeValueList": [{"S": "k"}]}});
     }
-    Expressions::read(&Json::parse(request.to_string().as_bytes())?.json, form)
+    Expressions::read(&Json::parse(request.to_string().as_bytes())?.json, kind)
 }
 
 fn sent<T: DeserializeOwned>(what: &impl Serialize) -> Option<T> {
@@ -114,8 +114,8 @@ fn a_value_is_in_a_job_once_however_often_it_is_used() {
 fn an_update_stops_copying_once_no_item_could_hold_the_result() {
     let half = Value::L(vec![Value::S("x".repeat(ITEM_BYTES_MAX / 2 - 1))]);
     let appends = |count| {
-        let pieces = (0..count).flat_map(|_| [Piece::Constant(0), Piece::ListAppend]);
-        let action = Action::Set([Piece::Constant(0)].into_iter().chain(pieces).collect());
+        let terms = (0..count).flat_map(|_| [FormulaTerm::Constant(0), FormulaTerm::ListAppend]);
+        let action = UpdateAction::Set([FormulaTerm::Constant(0)].into_iter().chain(terms).collect());
         Update::new(vec![(Path::attribute("a"), action)], vec![half.clone()])
             .unwrap()
             .apply(&Item::new())
@@ -132,16 +132,22 @@ fn what_would_cost_too_much_does_not_decode() {
     let terms = |count| (vec![Term::Not; count], Vec::<Value>::new());
     assert!(sent::<Condition>(&terms(CONDITION_OPERANDS_MAX)).is_some());
     assert!(sent::<Condition>(&terms(CONDITION_OPERANDS_MAX + 1)).is_none());
-    let update = |actions: &[(&str, Action)]| {
+    let update = |actions: &[(&str, UpdateAction)]| {
         let actions: Vec<_> = actions
             .iter()
             .map(|(name, action)| (Path::attribute(*name), action))
             .collect();
         sent::<Update>(&(actions, Vec::<Value>::new(), false))
     };
-    assert!(update(&[("a", Action::Remove), ("b", Action::Set(vec![Piece::Plus; 300]))]).is_some());
-    assert!(update(&[("a", Action::Remove), ("a", Action::Remove)]).is_none());
-    assert!(update(&[("a", Action::Set(vec![Piece::Plus; 301]))]).is_none());
+    assert!(
+        update(&[
+            ("a", UpdateAction::Remove),
+            ("b", UpdateAction::Set(vec![FormulaTerm::Plus; 300]))
+        ])
+        .is_some()
+    );
+    assert!(update(&[("a", UpdateAction::Remove), ("a", UpdateAction::Remove)]).is_none());
+    assert!(update(&[("a", UpdateAction::Set(vec![FormulaTerm::Plus; 301]))]).is_none());
 }
 
 proptest! {
@@ -179,11 +185,11 @@ proptest! {
 
     #[test]
     fn any_actions_fail_or_change_only_their_attributes(actions in vec((paths(), prop_oneof![
-        Just(Action::Remove), (0..3_usize).prop_map(Action::Add), (0..3_usize).prop_map(Action::Delete),
+        Just(UpdateAction::Remove), (0..3_usize).prop_map(UpdateAction::Add), (0..3_usize).prop_map(UpdateAction::Delete),
         vec(prop_oneof![
-            paths().prop_map(Piece::Path), (0..3_usize).prop_map(Piece::Constant),
-            select(&[Piece::IfNotExists, Piece::ListAppend, Piece::Minus][..]),
-        ], 0..4).prop_map(Action::Set),
+            paths().prop_map(FormulaTerm::Path), (0..3_usize).prop_map(FormulaTerm::Constant),
+            select(&[FormulaTerm::IfNotExists, FormulaTerm::ListAppend, FormulaTerm::Minus][..]),
+        ], 0..4).prop_map(UpdateAction::Set),
     ]), 0..4)) {
         let (old, names) = (item(), actions.iter().map(|(path, _)| path.attribute.clone()).collect::<Vec<_>>());
         let update = Update::new(actions, vec![number(1), Value::L(vec![Value::Null])]);

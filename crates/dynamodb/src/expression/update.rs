@@ -15,7 +15,7 @@ use crate::value::{Item, Value};
 /// No two targets overlap, so its cost is linear in its own size and the item's. The default changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Update {
-    actions: Vec<(Path, Action)>,
+    actions: Vec<(Path, UpdateAction)>,
     /// Each is here once, however often it is used.
     constants: Vec<Value>,
     /// `AttributeUpdates` has its own text for a value of the wrong type.
@@ -24,9 +24,9 @@ pub(crate) struct Update {
 
 /// The numbers are positions among the constants.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Action {
+pub(crate) enum UpdateAction {
     /// A formula in postfix form.
-    Set(Vec<Piece>),
+    Set(Vec<FormulaTerm>),
     Remove,
     /// To a number or a set; also to a list, which only `AttributeUpdates` allows.
     Add(usize),
@@ -36,7 +36,7 @@ pub(crate) enum Action {
 
 /// A path or a constant pushes a value; the others replace the last two.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Piece {
+pub(crate) enum FormulaTerm {
     Path(Path),
     Constant(usize),
     IfNotExists,
@@ -46,7 +46,7 @@ pub(crate) enum Piece {
 }
 
 /// An action with its value.
-enum Change<'a> {
+enum ResolvedAction<'a> {
     Set(Value),
     Remove,
     Add(&'a Value),
@@ -55,9 +55,9 @@ enum Change<'a> {
 
 /// The bytes that an update may still copy. All that it copies ends up in the new item, so one that would make that too
 /// large fails before it has allocated much.
-struct Room(usize);
+struct CopyBudget(usize);
 
-impl Room {
+impl CopyBudget {
     fn take(&mut self, bytes: usize) -> Result<()> {
         self.0 = self.0.checked_sub(bytes).ok_or_else(messages::update_too_large)?;
         Ok(())
@@ -74,13 +74,13 @@ impl Room {
 
 impl Update {
     /// Fails if targets overlap or conflict, or if there are too many operators.
-    pub(crate) fn new(actions: Vec<(Path, Action)>, constants: Vec<Value>) -> Result<Self> {
+    pub(crate) fn new(actions: Vec<(Path, UpdateAction)>, constants: Vec<Value>) -> Result<Self> {
         check_disjoint(actions.iter().map(|(path, _)| path))?;
-        let pieces = actions.iter().flat_map(|(_, action)| match action {
-            Action::Set(pieces) => pieces.as_slice(),
+        let terms = actions.iter().flat_map(|(_, action)| match action {
+            UpdateAction::Set(terms) => terms.as_slice(),
             _ => &[],
         });
-        let operators = pieces.filter(|piece| !matches!(piece, Piece::Path(_) | Piece::Constant(_)));
+        let operators = terms.filter(|term| !matches!(term, FormulaTerm::Path(_) | FormulaTerm::Constant(_)));
         match operators.count() {
             ..=OPERATORS_MAX => Ok(Self {
                 actions,
@@ -103,12 +103,12 @@ impl Update {
     pub(crate) fn constants(&self) -> impl Iterator<Item = (&Path, &Value)> {
         self.actions.iter().filter_map(|(path, action)| {
             let position = match action {
-                Action::Set(pieces) => match pieces[..] {
-                    [Piece::Constant(position)] => position,
+                UpdateAction::Set(terms) => match terms[..] {
+                    [FormulaTerm::Constant(position)] => position,
                     _ => return None,
                 },
-                Action::Add(position) => *position,
-                Action::Remove | Action::Delete(_) => return None,
+                UpdateAction::Add(position) => *position,
+                UpdateAction::Remove | UpdateAction::Delete(_) => return None,
             };
             Some((path, self.constants.get(position)?))
         })
@@ -116,7 +116,8 @@ impl Update {
 
     /// Such an update does not create an item.
     pub(crate) fn only_removes(&self) -> bool {
-        let removes = |(_, action): &(Path, Action)| matches!(action, Action::Remove | Action::Delete(_));
+        let removes =
+            |(_, action): &(Path, UpdateAction)| matches!(action, UpdateAction::Remove | UpdateAction::Delete(_));
         !self.actions.is_empty() && self.actions.iter().all(removes)
     }
 
@@ -128,17 +129,17 @@ impl Update {
 
     /// The new item. It is not nested too deeply, but may be up to twice as large as an item may be.
     pub(crate) fn apply(&self, old: &Item) -> Result<Item> {
-        let mut room = Room(ITEM_BYTES_MAX);
+        let mut budget = CopyBudget(ITEM_BYTES_MAX);
         let mut changes = Vec::with_capacity(self.actions.len());
         for (path, action) in &self.actions {
             let change = match action {
-                Action::Set(pieces) => Change::Set(self.compute(pieces, old, &mut room)?),
-                Action::Remove => Change::Remove,
-                Action::Add(position) => Change::Add(self.constant(*position)?),
-                Action::Delete(position) => Change::Delete(self.constant(*position)?),
+                UpdateAction::Set(terms) => ResolvedAction::Set(self.compute(terms, old, &mut budget)?),
+                UpdateAction::Remove => ResolvedAction::Remove,
+                UpdateAction::Add(position) => ResolvedAction::Add(self.constant(*position)?),
+                UpdateAction::Delete(position) => ResolvedAction::Delete(self.constant(*position)?),
             };
-            if let Change::Add(value) = change {
-                room.take(value.size())?;
+            if let ResolvedAction::Add(value) = change {
+                budget.take(value.size())?;
             }
             changes.push((path, change));
         }
@@ -150,26 +151,26 @@ impl Update {
         self.constants.get(position).ok_or_else(messages::missing_operand)
     }
 
-    fn compute(&self, pieces: &[Piece], old: &Item, room: &mut Room) -> Result<Value> {
+    fn compute(&self, terms: &[FormulaTerm], old: &Item, budget: &mut CopyBudget) -> Result<Value> {
         // A missing value is an error only once it is needed.
         let mut stack: Vec<Option<Cow<'_, Value>>> = Vec::new();
-        for piece in pieces {
-            let value = match piece {
-                Piece::Path(path) => path.get(old).map(Cow::Borrowed),
-                Piece::Constant(position) => Some(Cow::Borrowed(self.constant(*position)?)),
-                _ => match (piece, stack.pop().flatten(), stack.pop().flatten()) {
-                    (Piece::IfNotExists, right, left) => left.or(right),
-                    (_, Some(right), Some(left)) => Some(Cow::Owned(combine(piece, left, right, room)?)),
+        for term in terms {
+            let value = match term {
+                FormulaTerm::Path(path) => path.get(old).map(Cow::Borrowed),
+                FormulaTerm::Constant(position) => Some(Cow::Borrowed(self.constant(*position)?)),
+                _ => match (term, stack.pop().flatten(), stack.pop().flatten()) {
+                    (FormulaTerm::IfNotExists, right, left) => left.or(right),
+                    (_, Some(right), Some(left)) => Some(Cow::Owned(combine(term, left, right, budget)?)),
                     _ => return Err(messages::missing_operand()),
                 },
             };
             stack.push(value);
         }
-        room.copy(stack.pop().flatten().ok_or_else(messages::missing_operand)?, 0)
+        budget.copy(stack.pop().flatten().ok_or_else(messages::missing_operand)?, 0)
     }
 
     /// The changes are sorted, and all lead into this map.
-    fn change_members(&self, members: Item, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Item> {
+    fn change_members(&self, members: Item, changes: &mut [(&Path, ResolvedAction<'_>)], depth: usize) -> Result<Item> {
         let mut new = Vec::with_capacity(members.len() + 1);
         let mut rest = members.into_iter().peekable();
         for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.key_at(depth) == other.key_at(depth)) {
@@ -184,7 +185,12 @@ impl Update {
     }
 
     /// What is set beyond the end is appended, in the order of its indexes.
-    fn change_list(&self, list: Vec<Value>, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Vec<Value>> {
+    fn change_list(
+        &self,
+        list: Vec<Value>,
+        changes: &mut [(&Path, ResolvedAction<'_>)],
+        depth: usize,
+    ) -> Result<Vec<Value>> {
         let mut new = Vec::with_capacity(list.len() + 1);
         let (mut rest, mut next) = (list.into_iter(), 0);
         for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.index_at(depth) == other.index_at(depth)) {
@@ -198,7 +204,12 @@ impl Update {
     }
 
     /// Either one change is of this value, or all lead into it.
-    fn changed(&self, old: Option<Value>, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Option<Value>> {
+    fn changed(
+        &self,
+        old: Option<Value>,
+        changes: &mut [(&Path, ResolvedAction<'_>)],
+        depth: usize,
+    ) -> Result<Option<Value>> {
         let (path, change) = &mut changes[0];
         if path.levels() > depth {
             return Ok(Some(match old {
@@ -207,12 +218,12 @@ impl Update {
                 _ => return Err(messages::invalid_target()),
             }));
         }
-        let new = match (std::mem::replace(change, Change::Remove), old) {
-            (Change::Set(value), _) => Some(value),
-            (Change::Remove, _) | (Change::Delete(_), None) => None,
-            (Change::Add(value), None) => Some(value.clone()),
-            (Change::Add(value), Some(old)) => Some(self.add(old, value)?),
-            (Change::Delete(value), Some(old)) => self.delete(old, value)?,
+        let new = match (std::mem::replace(change, ResolvedAction::Remove), old) {
+            (ResolvedAction::Set(value), _) => Some(value),
+            (ResolvedAction::Remove, _) | (ResolvedAction::Delete(_), None) => None,
+            (ResolvedAction::Add(value), None) => Some(value.clone()),
+            (ResolvedAction::Add(value), Some(old)) => Some(self.add(old, value)?),
+            (ResolvedAction::Delete(value), Some(old)) => self.delete(old, value)?,
         };
         match new {
             Some(value) if depth - 1 + value.levels() > NESTING_MAX => Err(nested_too_deeply()),
@@ -250,14 +261,19 @@ impl Update {
     }
 }
 
-fn combine(operator: &Piece, left: Cow<'_, Value>, right: Cow<'_, Value>, room: &mut Room) -> Result<Value> {
+fn combine(
+    operator: &FormulaTerm,
+    left: Cow<'_, Value>,
+    right: Cow<'_, Value>,
+    budget: &mut CopyBudget,
+) -> Result<Value> {
     match (operator, &*left, &*right) {
-        (Piece::Plus, Value::N(left), Value::N(right)) => left.plus(*right).map(Value::N),
-        (Piece::Minus, Value::N(left), Value::N(right)) => left.plus(right.negated()).map(Value::N),
-        (Piece::ListAppend, Value::L(_), Value::L(_)) => {
+        (FormulaTerm::Plus, Value::N(left), Value::N(right)) => left.plus(*right).map(Value::N),
+        (FormulaTerm::Minus, Value::N(left), Value::N(right)) => left.plus(right.negated()).map(Value::N),
+        (FormulaTerm::ListAppend, Value::L(_), Value::L(_)) => {
             let empty = Value::L(Vec::new()).size();
-            let mut both = room.copy(left, empty)?;
-            if let (Value::L(left), Value::L(right)) = (&mut both, room.copy(right, empty)?) {
+            let mut both = budget.copy(left, empty)?;
+            if let (Value::L(left), Value::L(right)) = (&mut both, budget.copy(right, empty)?) {
                 left.extend(right);
             }
             Ok(both)

@@ -14,7 +14,7 @@ use torc_txn::{Ending, Job, Languages, Replies};
 
 use crate::dispatch::language::DynamoDb;
 use crate::dispatch::memory::InMemory;
-use crate::dispatch::operations::{Operation, Plan};
+use crate::dispatch::operations::{Operation, RequestPlan};
 use crate::dispatch::response::Response;
 use crate::fuzzing::edits::Dice;
 use crate::fuzzing::samples::{CALLER, SAMPLES, Sample};
@@ -25,18 +25,18 @@ const STEPS_MAX: usize = 2_000;
 
 /// A few requests in a row. Answers how many succeeded, as the other targets do.
 pub fn request(data: &[u8]) -> usize {
-    let (mut dice, mut pool) = (Dice(data), samples::pool());
+    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let operation = &dice.pick(&SAMPLES.requests).operation;
-    let mut served = send(&mut pool, operation, dice.0);
+    let mut served = send(&mut bucket, operation, dice.0);
     for _ in 0..3 {
         let Sample { operation, body } = dice.pick(&SAMPLES.requests);
         let mut body = body.clone();
         for _ in 0..=dice.below(2) {
             edits::json(&mut body, &mut dice);
         }
-        served += send(&mut pool, operation, body.to_string().as_bytes());
+        served += send(&mut bucket, operation, body.to_string().as_bytes());
     }
-    check_tables(&mut pool, true);
+    check_tables(&mut bucket, true);
     served
 }
 
@@ -52,7 +52,7 @@ pub fn statement(data: &[u8]) -> usize {
 
 /// Edits a member whose name ends so.
 fn text(data: &[u8], ending: &str) -> usize {
-    let (mut dice, mut pool) = (Dice(data), samples::pool());
+    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let all: Vec<_> = SAMPLES
         .texts
         .iter()
@@ -73,30 +73,30 @@ fn text(data: &[u8], ending: &str) -> usize {
         let mut body = body.clone();
         *body.pointer_mut(pointer).expect("the sample has it") = text.into();
         samples::drop_unused_placeholders(&mut body);
-        served += send(&mut pool, operation, body.to_string().as_bytes());
+        served += send(&mut bucket, operation, body.to_string().as_bytes());
     }
-    check_tables(&mut pool, true);
+    check_tables(&mut bucket, true);
     served
 }
 
 /// Jobs from a faulty peer.
 pub fn job(data: &[u8]) -> usize {
-    let (mut dice, mut pool) = (Dice(data), samples::pool());
-    let mut served = run(&mut pool, data.to_vec());
+    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let mut served = run(&mut bucket, data.to_vec());
     for _ in 0..4 {
         let sample = dice.pick(&SAMPLES.jobs).1.as_bytes();
-        served += run(&mut pool, edits::bytes(sample, &mut dice));
+        served += run(&mut bucket, edits::bytes(sample, &mut dice));
     }
-    check_tables(&mut pool, false);
+    check_tables(&mut bucket, false);
     served
 }
 
 /// Stored items and replies, and a damaged record under the samples.
 pub fn record(data: &[u8]) -> usize {
-    let (mut dice, mut pool) = (Dice(data), samples::pool());
-    let names: Vec<_> = pool.0.records.keys().cloned().collect();
+    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let names: Vec<_> = bucket.0.records.keys().cloned().collect();
     let name = dice.pick(&names);
-    let damaged = Bytes::from(edits::bytes(&pool.0.records[name], &mut dice));
+    let damaged = Bytes::from(edits::bytes(&bucket.0.records[name], &mut dice));
     for bytes in [Bytes::copy_from_slice(data), damaged.clone()] {
         Response::of(&Replies(bytes.clone()));
         let (stored, mut json) = (StoredItem(bytes), Vec::new());
@@ -110,18 +110,18 @@ pub fn record(data: &[u8]) -> usize {
             assert_eq!(StoredItem::new(&item).decode(), Ok(item));
         }
     }
-    pool.0.records.insert(name.clone(), damaged);
+    bucket.0.records.insert(name.clone(), damaged);
     let served = (0..3)
-        .map(|_| run(&mut pool, dice.pick(&SAMPLES.jobs).1.as_bytes().to_vec()))
+        .map(|_| run(&mut bucket, dice.pick(&SAMPLES.jobs).1.as_bytes().to_vec()))
         .sum();
-    check_tables(&mut pool, false);
+    check_tables(&mut bucket, false);
     served
 }
 
 /// 1 if it succeeds.
-fn send(pool: &mut InMemory, operation: &str, body: &[u8]) -> usize {
-    let before = samples::records(pool);
-    let response = samples::send(pool, operation, body);
+fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> usize {
+    let before = samples::records(bucket);
+    let response = samples::send(bucket, operation, body);
     let (request, text) = (String::from_utf8_lossy(body), String::from_utf8_lossy(&response.body));
     assert!(matches!(response.status, 200 | 400), "{operation} {request}: {text}");
     assert!(
@@ -129,36 +129,36 @@ fn send(pool: &mut InMemory, operation: &str, body: &[u8]) -> usize {
         "{operation} {request}: {text}"
     );
     assert!(
-        response.status == 200 || samples::records(pool) == before,
+        response.status == 200 || samples::records(bucket) == before,
         "{operation} {request} fails, and writes: {text}"
     );
     (response.status == 200).into()
 }
 
 /// 1 if it succeeds.
-fn run(pool: &mut InMemory, bytes: Vec<u8>) -> usize {
+fn run(bucket: &mut InMemory, bytes: Vec<u8>) -> usize {
     let languages = Languages::default().with(DynamoDb);
     let Some(job) = Job::from_bytes(bytes.into()).and_then(|job| languages.check(job)) else {
         return 0;
     };
-    pool.0.abort_after = Some(STEPS_MAX);
-    let done = pool.0.call(&job);
+    bucket.0.abort_after = Some(STEPS_MAX);
+    let done = bucket.0.call(&job);
     assert!(job.may_write() || done.writes.is_empty(), "a read writes: {job:?}");
     matches!(done.ending, Ending::Answered(replies) if Response::of(&replies).status == 200).into()
 }
 
 /// Sweeps, and reads all tables. They must be readable if only clients have changed them.
-fn check_tables(pool: &mut InMemory, is_sound: bool) {
-    pool.0.pass(3_600_000);
-    let is_swept = (0..100).any(|_| pool.0.sweep_once().ending != (Ending::Swept { is_more: true }));
+fn check_tables(bucket: &mut InMemory, is_valid: bool) {
+    bucket.0.pass(3_600_000);
+    let is_swept = (0..100).any(|_| bucket.0.sweep_once().ending != (Ending::Swept { is_more: true }));
     assert!(is_swept, "the sweep ends");
-    let listed = samples::send(pool, "ListTables", b"{}");
+    let listed = samples::send(bucket, "ListTables", b"{}");
     let listed: Value = serde_json::from_slice(&listed.body).unwrap_or_default();
     for table in listed["TableNames"].as_array().into_iter().flatten() {
         for operation in ["DescribeTable", "Scan"] {
-            let response = samples::send(pool, operation, json!({"TableName": table}).to_string().as_bytes());
+            let response = samples::send(bucket, operation, json!({"TableName": table}).to_string().as_bytes());
             let text = String::from_utf8_lossy(&response.body);
-            assert!(response.status == 200 || !is_sound, "{operation} of {table}: {text}");
+            assert!(response.status == 200 || !is_valid, "{operation} of {table}: {text}");
         }
     }
 }
@@ -167,7 +167,7 @@ fn check_tables(pool: &mut InMemory, is_sound: bool) {
 fn job_of(sample: &Sample) -> Option<Job> {
     let operation = Operation::of_target(&samples::target(&sample.operation)).ok()?;
     match operation.plan(sample.body.to_string().as_bytes(), &CALLER).ok()? {
-        Plan::Call(call) => Some(call.job),
-        Plan::Answer(_) => None,
+        RequestPlan::Call(call) => Some(call.job),
+        RequestPlan::Answer(_) => None,
     }
 }

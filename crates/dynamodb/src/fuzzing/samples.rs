@@ -44,16 +44,16 @@ pub(super) struct Samples {
 
 pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
     let read = |text| serde_json::from_str::<Vec<Sample>>(text).expect("the samples are JSON");
-    let mut pool = InMemory::default();
+    let mut bucket = InMemory::default();
     for Sample { operation, body } in read(include_str!("setup.json")) {
-        let response = send(&mut pool, &operation, body.to_string().as_bytes());
+        let response = send(&mut bucket, &operation, body.to_string().as_bytes());
         assert_eq!(
             response.status,
             200,
             "{operation}: {}",
             String::from_utf8_lossy(&response.body)
         );
-        pool.0.sweep();
+        bucket.0.sweep();
     }
     let requests = read(include_str!("requests.json"));
     let (mut jobs, mut texts, mut parts) = (Vec::new(), Vec::new(), Vec::new());
@@ -70,21 +70,21 @@ pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
         jobs,
         texts,
         parts,
-        records: (pool.0.records.into_iter())
+        records: (bucket.0.records.into_iter())
             .filter(|(name, _)| !name.starts_with(ANSWERS))
             .collect(),
     }
 });
 
-pub(super) fn pool() -> InMemory {
-    let mut pool = InMemory::default();
-    pool.0.records = SAMPLES.records.clone();
-    pool
+pub(super) fn bucket() -> InMemory {
+    let mut bucket = InMemory::default();
+    bucket.0.records = SAMPLES.records.clone();
+    bucket
 }
 
 /// Without the database's own, such as its answers to the last calls.
-pub(super) fn records(pool: &InMemory) -> BTreeMap<Name, Bytes> {
-    let mut records = pool.0.records.clone();
+pub(super) fn records(bucket: &InMemory) -> BTreeMap<Name, Bytes> {
+    let mut records = bucket.0.records.clone();
     records.split_off(&[0, 1][..])
 }
 
@@ -92,8 +92,8 @@ pub(super) fn target(operation: &str) -> String {
     format!("DynamoDB_20120810.{operation}")
 }
 
-pub(super) fn send(pool: &mut InMemory, operation: &str, body: &[u8]) -> Response {
-    pool.request(&target(operation), body, &CALLER)
+pub(super) fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> Response {
+    bucket.request(&target(operation), body, &CALLER)
 }
 
 /// To the value itself, and to all in it.

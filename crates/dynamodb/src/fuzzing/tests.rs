@@ -50,7 +50,7 @@ fn every_operation_has_samples_and_they_succeed() {
     let mut failures = Vec::new();
     for sample in &SAMPLES.requests {
         let response = samples::send(
-            &mut samples::pool(),
+            &mut samples::bucket(),
             &sample.operation,
             sample.body.to_string().as_bytes(),
         );
@@ -101,7 +101,7 @@ fn jobs_keep_their_bytes() {
 
 #[test]
 fn records_keep_their_names_and_their_bytes() {
-    let records = samples::pool().0.records;
+    let records = samples::bucket().0.records;
     let hexadecimal = |name: &[u8]| name.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_golden(
         include_str!("records.golden"),

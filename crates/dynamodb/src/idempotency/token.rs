@@ -11,17 +11,17 @@ use crate::protocol::error::{Error, ErrorKind, Result};
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names::Hash;
 
 /// A `ClientRequestToken`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Token {
+pub(crate) struct ClientRequestToken {
     id: [u8; 16],
     request: [u8; 16],
 }
 
-impl Token {
+impl ClientRequestToken {
     /// `compiled` stands for the request's parameters, since SDKs write the members of a map in any order.
     pub(crate) fn of(request: &Json<'_>, caller: &Caller<'_>, compiled: &impl Serialize) -> Option<Self> {
         let token = request.text("ClientRequestToken")?;
@@ -31,20 +31,22 @@ impl Token {
     }
 
     /// The reply to this request, if a transaction has been applied under the token.
-    pub(crate) async fn recall(&self, pool: &Pool) -> Result<Option<Reply>> {
-        let record = load(pool, &self.name()).await.filter(|_| !active(Mutant::TokenIgnored));
+    pub(crate) async fn recall(&self, bucket: &Bucket) -> Result<Option<Reply>> {
+        let record = load(bucket, &self.name())
+            .await
+            .filter(|_| !active(Mutant::TokenIgnored));
         let reply = |record: Bytes| record.strip_prefix(&self.request).map(Reply::from_bytes);
         record.map(|record| reply(record).ok_or_else(token_reused)).transpose()
     }
 
-    pub(crate) fn remember(&self, pool: &Pool, reply: &Reply) {
-        store(pool, self.name(), |out| {
+    pub(crate) fn remember(&self, bucket: &Bucket, reply: &Reply) {
+        store(bucket, self.name(), |out| {
             out.extend(self.request.iter().chain(reply.as_bytes()))
         });
     }
 
     pub(crate) fn name(&self) -> Name {
-        record_name(Hash(self.id).place(), TOKEN, self.id)
+        record_name(Hash(self.id).hash_prefix(), TOKEN, self.id)
     }
 }
 

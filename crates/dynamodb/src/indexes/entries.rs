@@ -2,25 +2,37 @@
 
 use torc_txn::Name;
 
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::key_check::fits;
 use crate::storage::schema::{Index, Projected, Table};
 use crate::storage::work::{PASSED_BYTE_NS, VISIT_NS};
 use crate::value::{Item, StoredItem};
 
-pub(crate) type Entry = (Name, StoredItem);
+/// An item's record in a secondary index.
+#[derive(PartialEq, Eq)]
+pub(crate) struct IndexEntry {
+    pub name: Name,
+    /// The attributes that the index projects.
+    pub item: StoredItem,
+}
 
 /// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
 /// that can't be such a key.
-pub(crate) async fn entry(pool: &Pool, table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
+pub(crate) async fn entry(
+    bucket: &Bucket,
+    table: &Table,
+    index: &Index,
+    item: &Item,
+    item_name: &Name,
+) -> Option<IndexEntry> {
     let name = entry_name(table, index, item, item_name)?;
     let held = StoredItem::part_of(item, |name| table.projects(index, name));
     let included = match &index.projected {
         Projected::Include(names) => names.len(),
         Projected::All | Projected::KeysOnly => 0,
     };
-    (pool.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
-    Some((name, held))
+    (bucket.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
+    Some(IndexEntry { name, item: held })
 }
 
 pub(crate) fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {

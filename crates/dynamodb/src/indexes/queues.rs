@@ -18,15 +18,16 @@ use torc_txn::groups::Plan;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{end_of, is_name};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::indexes::entries::entry;
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, BACKFILL_QUEUE, Number, Slot, WRITE_QUEUE};
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::CountsRecord;
+use crate::storage::names::{self, BACKFILL_QUEUE, Bounds, Slot, TableNumber, WRITE_QUEUE};
 use crate::storage::schema::{Scope, Table};
 use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, table_of};
 use crate::value::StoredItem;
@@ -56,7 +57,7 @@ struct Queues {
     /// Each with the slot of its entry, so that a delivery goes to few groups.
     names: BTreeSet<(Slot, Name)>,
     /// How many of those each index's backfill has queued.
-    of_backfills: BTreeMap<Number, usize>,
+    of_backfills: BTreeMap<TableNumber, usize>,
     /// Where the next delivery begins.
     from: Option<(Slot, Name)>,
     /// A delivery is under way, unless it has taken until then.
@@ -64,7 +65,7 @@ struct Queues {
     /// How long the last delivery was given.
     pause_ms: u64,
     /// The indexes whose queues may have more, and where the search goes on.
-    unsearched: BTreeMap<Number, Name>,
+    unsearched: BTreeMap<TableNumber, Name>,
     /// Where a new leader's search for indexes goes on; empty at first.
     schemas_from: Name,
     knows_indexes: bool,
@@ -73,44 +74,47 @@ struct Queues {
 
 /// Gives an entry of this item's a new value, or deletes it: at once if the job can, and else through a queue.
 pub(crate) async fn set_or_queue(
-    pool: &Pool,
+    bucket: &Bucket,
     table: &Table,
     item: &Name,
-    (name, entry): (Name, Option<StoredItem>),
+    name: Name,
+    entry: Option<StoredItem>,
     queue: u8,
 ) {
-    let (index, slot) = (Number::of(&name).expect("it is an entry's"), Slot::of(&name));
-    if pool.tx.can_reach(slot.0) {
-        return set(pool, table, index, name, entry).await;
+    let (index, slot) = (TableNumber::of(&name).expect("it is an entry's"), Slot::of(&name));
+    if bucket.tx.can_reach(slot.0) {
+        return set(bucket, table, index, name, entry).await;
     }
-    enqueue(pool, item, &name, queue, (Slot::of(item), slot));
+    enqueue(bucket, item, &name, queue, Slot::of(item), slot);
 }
 
 /// For a group that has an entry, and can't see whether its item still calls for it.
-pub(crate) fn queue_at_entry(pool: &Pool, item: &Name, entry: &Name) {
-    enqueue(pool, item, entry, BACKFILL_QUEUE, (Slot::of(entry), Slot::of(item)));
+pub(crate) fn queue_at_entry(bucket: &Bucket, item: &Name, entry: &Name) {
+    enqueue(bucket, item, entry, BACKFILL_QUEUE, Slot::of(entry), Slot::of(item));
 }
 
-fn enqueue(pool: &Pool, item: &Name, entry: &Name, queue: u8, (own, other): (Slot, Slot)) {
-    let index = Number::of(entry).expect("it is an entry's");
+fn enqueue(bucket: &Bucket, item: &Name, entry: &Name, queue: u8, own: Slot, other: Slot) {
+    let index = TableNumber::of(entry).expect("it is an entry's");
     // A restore gives the table and the index other numbers.
     let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
     let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
-    pool.tx.put(names::at(index, queue, own.place(), &rest), record.into());
+    bucket
+        .tx
+        .put(names::at(index, queue, own.hash_prefix(), &rest), record.into());
 }
 
-async fn set(pool: &Pool, table: &Table, index: Number, name: Name, new: Option<StoredItem>) {
-    let old = pool.tx.get(&name).await.map(StoredItem);
+async fn set(bucket: &Bucket, table: &Table, index: TableNumber, name: Name, new: Option<StoredItem>) {
+    let old = bucket.tx.get(&name).await.map(StoredItem);
     let [old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(StoredItem::size));
     if old_size != new_size {
-        let (name, mut counts) = pool.counts_near(table.number, &name).await;
+        let CountsRecord { name, mut counts } = bucket.counts_near(table.number, &name).await;
         counts.replace(Some(Scope::Global(index)), old_size, new_size);
-        pool.put_counts(name, &counts);
+        bucket.put_counts(name, &counts);
     }
     match new {
         _ if old == new => {}
-        Some(new) => pool.tx.put(name, new.0),
-        None => pool.tx.delete(name),
+        Some(new) => bucket.tx.put(name, new.0),
+        None => bucket.tx.delete(name),
     }
 }
 
@@ -120,20 +124,22 @@ impl Queued {
         Some(Self {
             table: table.name.clone(),
             item: [&table.space(None), item].concat().into(),
-            entry: [&names::space(Number::of(&name)?, names::ITEMS), entry].concat().into(),
+            entry: [&names::space(TableNumber::of(&name)?, names::ITEMS), entry]
+                .concat()
+                .into(),
             name,
         })
     }
 
     /// Answers the bytes of the item.
-    async fn deliver(&self, pool: &Pool) -> Result<usize> {
+    async fn deliver(&self, bucket: &Bucket) -> Result<usize> {
         let Self {
             name,
             item,
             entry: entry_name,
             ..
         } = self;
-        let (table, number) = (pool.find(&self.table).await?, Number::of(name));
+        let (table, number) = (bucket.find(&self.table).await?, TableNumber::of(name));
         let is_queued = is_name(name) && [BACKFILL_QUEUE, WRITE_QUEUE].contains(&name[2]);
         let Some(table) = table.filter(|table| is_queued && is_name(item) && item.starts_with(&table.space(None)))
         else {
@@ -144,21 +150,21 @@ impl Queued {
         let Some((number, index)) = found.filter(|(_, index)| is_entry(index)) else {
             return Ok(0);
         };
-        let stored = pool.tx.get(item).await.map(StoredItem);
+        let stored = bucket.tx.get(item).await.map(StoredItem);
         // An item that can't be decoded has no entry, as in a backfill.
         let attributes = match &stored {
-            Some(stored) => pool.decode(stored).await.unwrap_or_default(),
+            Some(stored) => bucket.decode(stored).await.unwrap_or_default(),
             None => Default::default(),
         };
-        let due = entry(pool, &table, index, &attributes, item).await;
-        let due = due.filter(|(own, _)| own == entry_name || active(Mutant::DeliveryIgnoresKeys));
-        set(pool, &table, number, entry_name.clone(), due.map(|(_, entry)| entry)).await;
-        pool.tx.delete(name.clone());
+        let due = entry(bucket, &table, index, &attributes, item).await;
+        let due = due.filter(|due| due.name == entry_name || active(Mutant::DeliveryIgnoresKeys));
+        set(bucket, &table, number, entry_name.clone(), due.map(|due| due.item)).await;
+        bucket.tx.delete(name.clone());
         Ok(stored.map_or(0, |stored| stored.0.len()))
     }
 }
 
-impl Task for Delivery {
+impl Command for Delivery {
     /// No client can ask for it.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
@@ -168,20 +174,20 @@ impl Task for Delivery {
         Mode::Write
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for Queued { table, item, entry, .. } in &self.0 {
             // The schema then comes with the locks.
-            drop(pool.find(table).await);
+            drop(bucket.find(table).await);
             plan.read(item.clone());
             plan.read(entry.clone());
         }
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let mut bytes = 0;
         for queued in self.0.iter().take(DELIVERY_ENTRIES) {
-            bytes += queued.deliver(pool).await?;
+            bytes += queued.deliver(bucket).await?;
             if bytes >= TURN_BYTES {
                 break;
             }
@@ -192,7 +198,7 @@ impl Task for Delivery {
 
 impl Queues {
     fn note(&mut self, name: &[u8], is_there: bool) {
-        let (Some(index), Some(slot)) = (Number::of(name), names::rest(name).first_chunk()) else {
+        let (Some(index), Some(slot)) = (TableNumber::of(name), names::rest(name).first_chunk()) else {
             return;
         };
         // The name may share the memory of a whole job.
@@ -229,11 +235,11 @@ impl Queues {
 }
 
 /// A job has written or deleted a record of a queue. True if the next delivery is due at once.
-pub(crate) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
-    let queues = pool.tx.memo::<RefCell<Queues>>();
+pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
     let mut queues = queues.borrow_mut();
     queues.note(name, is_there);
-    pool.tx.set_behind(queues.names.len() > QUEUED_MAX);
+    bucket.tx.set_behind(queues.names.len() > QUEUED_MAX);
     if is_adopted && !is_there {
         queues.busy_until_ms = 0;
     }
@@ -241,32 +247,32 @@ pub(crate) fn on_record(pool: &Pool, name: &[u8], is_there: bool, is_adopted: bo
 }
 
 /// A restore may have brought queues with the table.
-pub(crate) fn on_schema(pool: &Pool, name: &[u8], record: &Bytes) {
+pub(crate) fn on_schema(bucket: &Bucket, name: &[u8], record: &Bytes) {
     let table = str::from_utf8(names::rest(name)).ok();
-    if let Some(table) = table.and_then(|table| pool.decode_schema(table, record).ok()) {
-        let queues = pool.tx.memo::<RefCell<Queues>>();
+    if let Some(table) = table.and_then(|table| bucket.decode_schema(table, record).ok()) {
+        let queues = bucket.tx.memo::<RefCell<Queues>>();
         (queues.borrow_mut().unsearched).extend(table.global_indexes().map(|(number, _)| (number, Name::new())));
     }
 }
 
-pub(crate) fn may_have_some(pool: &Pool) -> bool {
-    let queues = pool.tx.memo::<RefCell<Queues>>();
+pub(crate) fn may_have_entries(bucket: &Bucket) -> bool {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
     let queues = queues.borrow();
     !(queues.knows_indexes && queues.unsearched.is_empty() && queues.names.is_empty())
 }
 
 /// How many entries of the index's backfill are queued in this group; `None` if that is not known yet.
-pub(crate) fn of_backfill(pool: &Pool, index: Number) -> Option<usize> {
-    let queues = pool.tx.memo::<RefCell<Queues>>();
+pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
     let queues = queues.borrow();
     let is_known = queues.knows_indexes && !queues.unsearched.contains_key(&index);
     is_known.then(|| queues.of_backfills.get(&index).copied().unwrap_or(0))
 }
 
 /// Delivers what lies within the group, and asks for a transaction for the rest. True if more is due at once.
-pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
-    let (queues, now_ms) = (pool.tx.memo::<RefCell<Queues>>(), pool.tx.moment().time_ms);
-    let is_searching = search(pool, &queues).await;
+pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
+    let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.moment().time_ms);
+    let is_searching = search(bucket, &queues).await;
     if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
         return is_searching;
     }
@@ -275,16 +281,16 @@ pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
     let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
     let (mut apart, mut bytes) = (Vec::new(), 0);
     for name in next {
-        let number = Number::of(&name).expect("it was noted");
+        let number = TableNumber::of(&name).expect("it was noted");
         if let Entry::Vacant(unread) = tables.entry(number) {
-            unread.insert(table_of(pool, number).await);
+            unread.insert(table_of(bucket, number).await);
         }
         let Ok(table) = &tables[&number] else { continue };
         let is_live = |table: &&_| Table::global_indexes(table).any(|(own, _)| own == number);
         let table = table.as_deref().filter(is_live);
-        let record = match table.filter(|_| pool.tx.slots().contains(Slot::of(&name).0)) {
-            Some(_) if has_failed => peek(pool, &name).await,
-            Some(_) => pool.tx.get(&name).await,
+        let record = match table.filter(|_| bucket.tx.slots().contains(Slot::of(&name).0)) {
+            Some(_) if has_failed => peek(bucket, &name).await,
+            Some(_) => bucket.tx.get(&name).await,
             None => None,
         };
         match table
@@ -292,9 +298,9 @@ pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
             .and_then(|(table, record)| Queued::of(table, name.clone(), &record))
         {
             None => queues.borrow_mut().note(&name, false),
-            Some(queued) if has_failed && peek(pool, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
-            Some(queued) if pool.tx.may_clean(&queued.item) && pool.tx.may_clean(&queued.entry) => {
-                bytes += pool.tx.operation(queued.deliver(pool)).await.unwrap_or(0);
+            Some(queued) if has_failed && peek(bucket, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
+            Some(queued) if bucket.tx.may_clean(&queued.item) && bucket.tx.may_clean(&queued.entry) => {
+                bytes += bucket.tx.operation(queued.deliver(bucket)).await.unwrap_or(0);
             }
             Some(queued) => {
                 bytes += queued.item.len() + queued.entry.len();
@@ -305,7 +311,7 @@ pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
             break;
         }
     }
-    pool.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
+    bucket.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
     if apart.is_empty() {
         queues.borrow_mut().busy_until_ms = 0;
     }
@@ -318,8 +324,8 @@ pub(crate) async fn turn(pool: &Pool, submit: impl Fn(Delivery)) -> bool {
 }
 
 /// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left; true if there is more.
-async fn search(pool: &Pool, queues: &RefCell<Queues>) -> bool {
-    let now_ms = pool.tx.moment().time_ms;
+async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
+    let now_ms = bucket.tx.moment().time_ms;
     let (knows_indexes, next) = {
         let queues = &mut *queues.borrow_mut();
         let next = queues
@@ -334,8 +340,14 @@ async fn search(pool: &Pool, queues: &RefCell<Queues>) -> bool {
         (queues.knows_indexes, next)
     };
     if let Some((index, from)) = next.filter(|_| knows_indexes) {
-        let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).0.max(from);
-        let page = page(pool, start, end_of(&names::space(index, WRITE_QUEUE)), PAGE_RECORDS_MAX).await;
+        let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).start.max(from);
+        let page = page(
+            bucket,
+            start,
+            end_of(&names::space(index, WRITE_QUEUE)),
+            PAGE_RECORDS_MAX,
+        )
+        .await;
         let queues = &mut *queues.borrow_mut();
         match page.next {
             Some(from) => queues.unsearched.insert(index, from),
@@ -343,10 +355,10 @@ async fn search(pool: &Pool, queues: &RefCell<Queues>) -> bool {
         };
         page.records.iter().for_each(|(name, _)| queues.note(name, true));
     } else {
-        let (start, end) = names::bounds(&names::space(names::POOL, names::SCHEMAS));
+        let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::SCHEMAS));
         let start = start.max(queues.borrow().schemas_from.clone());
-        let page = page(pool, start, end, 100).await;
-        (page.records.iter()).for_each(|(name, record)| on_schema(pool, name, record));
+        let page = page(bucket, start, end, 100).await;
+        (page.records.iter()).for_each(|(name, record)| on_schema(bucket, name, record));
         let queues = &mut *queues.borrow_mut();
         (queues.knows_indexes, queues.schemas_from) = (page.next.is_none(), page.next.unwrap_or_default());
     }

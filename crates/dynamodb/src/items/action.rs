@@ -7,19 +7,19 @@ use torc_txn::Name;
 use torc_txn::groups::Plan;
 
 use crate::expression::{Condition, Update};
-use crate::items::capacity::{Consumed, write_units};
-use crate::items::keys::{self, Source};
+use crate::items::capacity::{ConsumedCapacity, write_units};
+use crate::items::keys::{self, ValueOrigin};
 use crate::items::messages;
 use crate::items::table_name::TableName;
-use crate::items::usage::Wanted;
-use crate::items::write::{Change, Image, needs_old_attributes};
+use crate::items::usage::ReturnUsage;
+use crate::items::write::{Image, ItemChange, needs_old_attributes};
 use crate::limits::ITEM_BYTES_MAX;
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 use crate::storage::work::VISIT_NS;
 use crate::value::{Item, StoredItem, item_from_json, item_size};
@@ -27,15 +27,15 @@ use crate::value::{Item, StoredItem, item_from_json, item_size};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Write {
     pub table: TableName,
-    pub action: Action,
+    pub action: WriteAction,
     pub condition: Option<Condition>,
     /// A false condition is answered with the item.
-    pub shows_old: bool,
+    pub returns_old_on_failure: bool,
 }
 
 /// Each has an item or a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Action {
+pub(crate) enum WriteAction {
     Put(StoredItem),
     /// It fails if the item exists.
     Insert(StoredItem),
@@ -51,7 +51,13 @@ pub(crate) struct Written {
     pub old: Option<StoredItem>,
     pub new: Option<StoredItem>,
     /// Of an update: the attributes of both.
-    pub updated: Option<(Item, Item)>,
+    pub updated: Option<Updated>,
+}
+
+/// The decoded attributes of an item before and after an update.
+pub(crate) struct Updated {
+    pub old: Item,
+    pub new: Item,
 }
 
 /// Why a write was refused. A transaction lists these as its reasons.
@@ -85,12 +91,12 @@ pub(super) fn check_size(item: &StoredItem) -> Result<()> {
     Ok(())
 }
 
-impl Action {
+impl WriteAction {
     /// Its key, or what its item has of the keys of the table and its indexes.
-    pub(crate) async fn keys(&self, pool: &Pool, table: &Table) -> Result<Cow<'_, Item>> {
+    pub(crate) async fn keys(&self, bucket: &Bucket, table: &Table) -> Result<Cow<'_, Item>> {
         match self {
             Self::Put(item) | Self::Insert(item) | Self::Restore(item) => {
-                pool.decode_keys(table, item).await.map(Cow::Owned)
+                bucket.decode_keys(table, item).await.map(Cow::Owned)
             }
             Self::Update(key, _) | Self::Delete(key) | Self::Check(key) => Ok(Cow::Borrowed(key)),
         }
@@ -129,48 +135,55 @@ impl Write {
     }
 
     pub(super) fn is_check(&self) -> bool {
-        matches!(self.action, Action::Check(_))
+        matches!(self.action, WriteAction::Check(_))
     }
 
-    pub(crate) async fn place(&self, pool: &Pool) -> Option<Place> {
-        let table = pool.table(&self.table.name).await.ok()?;
-        Some(keys::place(&table, &*self.action.keys(pool, &table).await.ok()?))
+    pub(crate) async fn hash_prefix(&self, bucket: &Bucket) -> Option<HashPrefix> {
+        let table = bucket.table(&self.table.name).await.ok()?;
+        Some(keys::hash_prefix(
+            &table,
+            &*self.action.keys(bucket, &table).await.ok()?,
+        ))
     }
 
-    pub(crate) async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        let table = pool.table(&self.table.name).await.ok()?;
-        plan.read(table.item_name(&*self.action.keys(pool, &table).await.ok()?)?);
+    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        let table = bucket.table(&self.table.name).await.ok()?;
+        plan.read(table.item_name(&*self.action.keys(bucket, &table).await.ok()?)?);
         Some(())
     }
 
     /// `ItemCollectionMetrics`, once it has been applied.
-    pub(super) async fn metrics(&self, pool: &Pool, table: &Table, wanted: Wanted) -> Result<Option<Reply>> {
+    pub(super) async fn metrics(&self, bucket: &Bucket, table: &Table, wanted: ReturnUsage) -> Result<Option<Reply>> {
         if !wanted.has_metrics || self.is_check() {
             return Ok(None);
         }
         Ok(wanted
-            .metrics(pool, table, &*self.action.keys(pool, table).await?)
+            .metrics(bucket, table, &*self.action.keys(bucket, table).await?)
             .await)
     }
 
     /// [`Self::check`] and [`Self::apply`].
-    pub(crate) async fn perform(&self, pool: &Pool, consumed: &mut Consumed) -> std::result::Result<Written, Failure> {
-        let table = pool.table(&self.table.name).await?;
-        self.apply(pool, &table, &self.check(pool, &table).await?, consumed)
+    pub(crate) async fn perform(
+        &self,
+        bucket: &Bucket,
+        consumed: &mut ConsumedCapacity,
+    ) -> std::result::Result<Written, Failure> {
+        let table = bucket.table(&self.table.name).await?;
+        self.apply(bucket, &table, &self.check(bucket, &table).await?, consumed)
             .await
     }
 
     /// Checks all that needs no item, and answers the item's name.
-    pub(crate) async fn check(&self, pool: &Pool, table: &Table) -> Result<Name> {
-        let given = self.action.keys(pool, table).await?;
+    pub(crate) async fn check(&self, bucket: &Bucket, table: &Table) -> Result<Name> {
+        let given = self.action.keys(bucket, table).await?;
         let name = match &self.action {
-            Action::Put(_) | Action::Insert(_) => keys::name_of_new_item(table, &given)?,
-            Action::Restore(_) => keys::name_of_item(table, &given)?,
+            WriteAction::Put(_) | WriteAction::Insert(_) => keys::name_of_new_item(table, &given)?,
+            WriteAction::Restore(_) => keys::name_of_item(table, &given)?,
             _ => keys::name_of_key(table, &given)?,
         };
-        if let Action::Update(_, update) = &self.action {
+        if let WriteAction::Update(_, update) = &self.action {
             let comparisons = update.targets().count() * table.key_attributes().count();
-            pool.spend(comparisons * VISIT_NS).await;
+            bucket.spend(comparisons * VISIT_NS).await;
             check_update(table, update)?;
         }
         Ok(name)
@@ -179,33 +192,33 @@ impl Write {
     /// A failure has written nothing.
     pub(crate) async fn apply(
         &self,
-        pool: &Pool,
+        bucket: &Bucket,
         table: &Table,
         name: &Name,
-        consumed: &mut Consumed,
+        consumed: &mut ConsumedCapacity,
     ) -> std::result::Result<Written, Failure> {
         if self.action.adds_data() {
-            pool.check_space()?;
+            bucket.check_space()?;
         }
-        let old = pool.tx.get(name).await.map(StoredItem);
-        let is_update = matches!(self.action, Action::Update(..));
+        let old = bucket.tx.get(name).await.map(StoredItem);
+        let is_update = matches!(self.action, WriteAction::Update(..));
         let before = match &old {
             Some(old) if is_update || self.condition.is_some() || needs_old_attributes(table) => {
-                pool.decode(old).await?
+                bucket.decode(old).await?
             }
             _ => Item::new(),
         };
-        self.test(pool, &old, &before).await?;
-        let (after, source) = match &self.action {
-            Action::Put(item) | Action::Insert(item) => (Some(pool.decode(item).await?), Source::Item),
-            Action::Restore(item) => (Some(pool.decode(item).await?), Source::Backup),
-            Action::Update(_, update) if old.is_some() => (Some(update.apply(&before)?), Source::Update),
-            Action::Update(key, update) => (
+        self.test(bucket, &old, &before).await?;
+        let (after, origin) = match &self.action {
+            WriteAction::Put(item) | WriteAction::Insert(item) => (Some(bucket.decode(item).await?), ValueOrigin::Item),
+            WriteAction::Restore(item) => (Some(bucket.decode(item).await?), ValueOrigin::Backup),
+            WriteAction::Update(_, update) if old.is_some() => (Some(update.apply(&before)?), ValueOrigin::Update),
+            WriteAction::Update(key, update) => (
                 Some(update.apply(key)?).filter(|_| !update.only_removes()),
-                Source::Update,
+                ValueOrigin::Update,
             ),
-            Action::Delete(_) => (None, Source::Update),
-            Action::Check(_) => {
+            WriteAction::Delete(_) => (None, ValueOrigin::Update),
+            WriteAction::Check(_) => {
                 consumed.add(None, write_units(old.as_ref().map_or(0, StoredItem::size)));
                 let (new, updated) = (old.clone(), None);
                 return Ok(Written { old, new, updated });
@@ -213,23 +226,28 @@ impl Write {
         };
         // A put's item is encoded again too, since a peer may have sent it with a false size or out of order.
         let new = match &after {
-            Some(after) => Some(pool.encode(after).await),
+            Some(after) => Some(bucket.encode(after).await),
             None => None,
         };
         let (old_image, new_image) = (Image::of(&old, Some(&before)), Image::of(&new, after.as_ref()));
-        let change = Change::new(pool, table, name, old_image, new_image, source).await?;
-        change.apply(pool, consumed).await;
-        let updated = after.filter(|_| is_update).map(|after| (before, after));
+        let change = ItemChange::new(bucket, table, name, old_image, new_image, origin).await?;
+        change.apply(bucket, consumed).await;
+        let updated = after.filter(|_| is_update).map(|new| Updated { old: before, new });
         Ok(Written { old, new, updated })
     }
 
-    async fn test(&self, pool: &Pool, old: &Option<StoredItem>, attributes: &Item) -> std::result::Result<(), Failure> {
+    async fn test(
+        &self,
+        bucket: &Bucket,
+        old: &Option<StoredItem>,
+        attributes: &Item,
+    ) -> std::result::Result<(), Failure> {
         let error = match (&self.action, &self.condition) {
-            (Action::Insert(_), _) if old.is_some() => messages::duplicate_item(),
-            (_, Some(condition)) if !condition.holds(pool, attributes).await? => messages::condition_failed(),
+            (WriteAction::Insert(_), _) if old.is_some() => messages::duplicate_item(),
+            (_, Some(condition)) if !condition.holds(bucket, attributes).await? => messages::condition_failed(),
             _ => return Ok(()),
         };
-        let item = old.clone().filter(|_| self.shows_old);
+        let item = old.clone().filter(|_| self.returns_old_on_failure);
         Err(Failure { error, item })
     }
 }
@@ -239,7 +257,7 @@ fn check_update(table: &Table, update: &Update) -> Result<()> {
     if let Some(key) = table.keys.all().find(|key| is_target(&key.name)) {
         return Err(messages::key_updated(key));
     }
-    keys::check_indexes(&table.indexes, Source::Constants, |name| {
+    keys::check_indexes(&table.indexes, ValueOrigin::Constants, |name| {
         let mut constants = update.constants();
         let (_, value) = constants.find(|(path, _)| path.attribute == name && path.steps.is_empty())?;
         Some(value)

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::expression::{Expressions, Form, Projection};
-use crate::items::capacity::{Detail, read_units};
-use crate::items::get::{self, fetch};
+use crate::command::{Command, Mode};
+use crate::expression::{Expressions, Projection, RequestKind};
+use crate::items::capacity::{ReturnCapacity, read_units};
+use crate::items::get::{self, Fetched, fetch};
 use crate::items::table_name::TableName;
 use crate::items::usage::Usage;
 use crate::items::{keys, messages};
@@ -17,27 +17,27 @@ use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::{Plain, Reply};
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::value::{Item, StoredItem, item_from_json};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct BatchGet {
-    parts: Vec<Part>,
-    capacity: Detail,
+    parts: Vec<TableReads>,
+    capacity: ReturnCapacity,
 }
 
 /// The reads of one table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Part {
+struct TableReads {
     table: TableName,
     keys: Vec<Item>,
     projection: Option<Projection>,
-    given: Given,
+    original: OriginalParameters,
 }
 
 /// The members beside `Keys`. Unprocessed keys come back with them, ready to be sent again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Given {
+struct OriginalParameters {
     is_consistent: Option<bool>,
     expression: Option<String>,
     names: Option<BTreeMap<String, String>>,
@@ -46,27 +46,27 @@ struct Given {
 
 pub(super) fn compile(request: &Json<'_>) -> Result<BatchGet> {
     let tables = request.map("RequestItems").unwrap_or_default().iter();
-    let parts = tables.map(|(table, reads)| Part::of(table, reads));
+    let parts = tables.map(|(table, reads)| TableReads::of(table, reads));
     let batch = BatchGet {
         parts: parts.collect::<Result<_>>()?,
-        capacity: Detail::of(request),
+        capacity: ReturnCapacity::of(request),
     };
     batch.check_length()?;
     Ok(batch)
 }
 
-impl Part {
+impl TableReads {
     fn of(table: &str, reads: &Json<'_>) -> Result<Self> {
         let table = TableName::new(table)?;
-        Expressions::check_styles(reads, Form::Get)?;
-        let projection = Expressions::read(reads, Form::Get)?.projection;
+        Expressions::check_styles(reads, RequestKind::Get)?;
+        let projection = Expressions::read(reads, RequestKind::Get)?.projection;
         let keys = reads.list("Keys").unwrap_or_default().iter().map(item_from_json);
         let keys: Vec<Item> = keys.collect::<Result<_>>()?;
         if BTreeSet::from_iter(keys.iter().map(|key| StoredItem::new(key).0)).len() < keys.len() {
             return Err(messages::batch_repeats_key());
         }
         let text = |json: &Json<'_>| json.as_text().unwrap_or_default().to_owned();
-        let given = Given {
+        let original = OriginalParameters {
             is_consistent: reads.bool("ConsistentRead"),
             expression: reads.text("ProjectionExpression").map(String::from),
             names: (reads.map("ExpressionAttributeNames")).map(|names| {
@@ -81,21 +81,21 @@ impl Part {
             table,
             keys: keys.into_iter().map(keys::bounded).collect(),
             projection,
-            given,
+            original,
         })
     }
 
     fn is_consistent(&self) -> bool {
-        self.given.is_consistent == Some(true)
+        self.original.is_consistent == Some(true)
     }
 
     /// A request for its keys from this position on.
     fn rest(&self, from: usize) -> Reply {
         (Reply::new().with("Keys", Vec::from_iter(&self.keys[from..])))
-            .with_some("ConsistentRead", self.given.is_consistent)
-            .with_some("ProjectionExpression", self.given.expression.as_ref())
-            .with_some("ExpressionAttributeNames", self.given.names.as_ref().map(Plain))
-            .with_some("AttributesToGet", self.given.attributes.as_ref())
+            .with_some("ConsistentRead", self.original.is_consistent)
+            .with_some("ProjectionExpression", self.original.expression.as_ref())
+            .with_some("ExpressionAttributeNames", self.original.names.as_ref().map(Plain))
+            .with_some("AttributesToGet", self.original.attributes.as_ref())
     }
 }
 
@@ -108,40 +108,40 @@ impl BatchGet {
     }
 }
 
-impl Task for BatchGet {
+impl Command for BatchGet {
     fn needs(&self) -> Vec<Need> {
         self.parts.iter().map(|part| part.table.need(Access::Read)).collect()
     }
 
     fn mode(&self) -> Mode {
-        get::mode(self.parts.iter().any(Part::is_consistent))
+        get::mode(self.parts.iter().any(TableReads::is_consistent))
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         self.check_length().ok()?;
         for part in &self.parts {
-            let table = pool.table(&part.table.name).await.ok()?;
+            let table = bucket.table(&part.table.name).await.ok()?;
             (part.keys.iter().filter_map(|key| table.item_name(key))).for_each(|name| plan.read(name));
         }
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         self.check_length()?;
         let mut names = Vec::new();
         for part in &self.parts {
-            let table = pool.table(&part.table.name).await?;
+            let table = bucket.table(&part.table.name).await?;
             let own = part.keys.iter().map(|key| keys::name_of_key(&table, key));
             names.push(own.collect::<Result<Vec<_>>>()?);
         }
         // Items of many small values are longer as they are stored than as DynamoDB counts them.
-        let stored_max = pool.tx.moment().limits.replies_bytes.saturating_sub(JOB_MARGIN_BYTES);
+        let stored_max = bucket.tx.moment().limits.replies_bytes.saturating_sub(JOB_MARGIN_BYTES);
         let (mut bytes, mut stored, mut is_full) = (0, 0, false);
         let (mut responses, mut unprocessed, mut usage) = (Reply::new(), Reply::new(), Usage::default());
         for (part, names) in self.parts.iter().zip(&names) {
             let (mut items, mut read) = (Vec::new(), 0);
             while let Some(name) = names.get(read).filter(|_| !is_full) {
-                let (size, item) = fetch(pool, name, part.projection.as_ref()).await?;
+                let Fetched { size, item } = fetch(bucket, name, part.projection.as_ref()).await?;
                 bytes += item.as_ref().map_or(0, StoredItem::size);
                 stored += item.as_ref().map_or(0, |item| item.0.len());
                 is_full = bytes > BATCH_READ_BYTES_MAX || stored > stored_max;
@@ -149,7 +149,7 @@ impl Task for BatchGet {
                     (usage.consumed(&part.table)).add(None, read_units(size, part.is_consistent()));
                     items.extend(item);
                     read += 1;
-                    is_full = pool.work() >= PAGE_WORK_MAX;
+                    is_full = bucket.work() >= PAGE_WORK_MAX;
                 }
             }
             responses = responses.with(part.table.as_given(), items);

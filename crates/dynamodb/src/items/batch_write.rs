@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::items::action::check_size;
-use crate::items::keys::{self, Source};
+use crate::items::keys::{self, ValueOrigin};
 use crate::items::messages;
 use crate::items::table_name::TableName;
-use crate::items::usage::{Usage, Wanted};
-use crate::items::write::{Change, Image, needs_old_attributes};
+use crate::items::usage::{ReturnUsage, Usage};
+use crate::items::write::{Image, ItemChange, needs_old_attributes};
 use crate::limits::{BATCH_WRITES_MAX, JOB_MARGIN_BYTES};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 use crate::value::messages::Wording;
 use crate::value::{Item, StoredItem, item_from_json_in};
@@ -29,7 +29,7 @@ use crate::value::{Item, StoredItem, item_from_json_in};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct BatchWrite {
     parts: Vec<(TableName, Vec<WriteRequest>)>,
-    wanted: Wanted,
+    wanted: ReturnUsage,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -42,6 +42,12 @@ struct WriteRequest {
 /// A bit for each write that was not applied, from the lowest on in the order of the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unprocessed(pub u32);
+
+/// What a write has come to. Only a batch can leave writes unprocessed.
+pub(crate) struct Applied {
+    pub reply: Reply,
+    pub unprocessed: Unprocessed,
+}
 
 /// A write that fits its table's schema.
 struct Checked<'a> {
@@ -57,7 +63,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<BatchWrite> {
         let writes = writes.as_list().unwrap_or_default().iter().map(WriteRequest::of);
         parts.push((TableName::new(table)?, writes.collect::<Result<_>>()?));
     }
-    let wanted = Wanted::of(request);
+    let wanted = ReturnUsage::of(request);
     let batch = BatchWrite { parts, wanted };
     batch.check_length()?;
     Ok(batch)
@@ -96,16 +102,16 @@ impl BatchWrite {
         Ok(())
     }
 
-    async fn check(&self, pool: &Pool) -> Result<Vec<Checked<'_>>> {
+    async fn check(&self, bucket: &Bucket) -> Result<Vec<Checked<'_>>> {
         self.check_length()?;
         let (mut all, mut names) = (Vec::new(), BTreeSet::new());
         for (table_name, writes) in &self.parts {
-            let table = pool.table(&table_name.name).await?;
+            let table = bucket.table(&table_name.name).await?;
             for request @ WriteRequest { is_put, attributes } in writes {
                 let name = if *is_put {
-                    keys::name_of_new_item(&table, &pool.decode_keys(&table, attributes).await?)?
+                    keys::name_of_new_item(&table, &bucket.decode_keys(&table, attributes).await?)?
                 } else {
-                    keys::name_of_key(&table, &pool.decode(attributes).await?)?
+                    keys::name_of_key(&table, &bucket.decode(attributes).await?)?
                 };
                 if !names.insert(name.clone()) {
                     return Err(messages::batch_repeats_key());
@@ -122,10 +128,10 @@ impl BatchWrite {
     }
 
     /// Applies at least one write. The reply lacks what [`Self::reply`] adds.
-    pub(crate) async fn apply(&self, pool: &Pool) -> Result<(Reply, Unprocessed)> {
-        let (writes, moment) = (self.check(pool).await?, pool.tx.moment());
+    pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Applied> {
+        let (writes, moment) = (self.check(bucket).await?, bucket.tx.moment());
         if writes.iter().all(|write| write.request.is_put) {
-            pool.check_space()?;
+            bucket.check_space()?;
         }
         let echo_bytes = |write: &Checked<'_>| write.request.attributes.0.len();
         // The job's writes and its reply, which repeats the unprocessed items, have a common limit too.
@@ -133,35 +139,39 @@ impl BatchWrite {
         let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
         for (position, write) in writes.iter().enumerate() {
             let WriteRequest { is_put, attributes } = write.request;
-            if (moment.is_full && *is_put) || !(is_first || pool.check_work().is_ok()) {
+            if (moment.is_full && *is_put) || !(is_first || bucket.check_work().is_ok()) {
                 unprocessed.0 |= 1 << position;
                 continue;
             }
-            let old = pool.tx.get(&write.name).await.map(StoredItem);
+            let old = bucket.tx.get(&write.name).await.map(StoredItem);
             let before = match &old {
-                Some(old) if needs_old_attributes(&write.table) => pool.decode(old).await?,
+                Some(old) if needs_old_attributes(&write.table) => bucket.decode(old).await?,
                 _ => Item::new(),
             };
-            let attributes = pool.decode(attributes).await?;
+            let attributes = bucket.decode(attributes).await?;
             let new = if *is_put {
-                Some(pool.encode(&attributes).await)
+                Some(bucket.encode(&attributes).await)
             } else {
                 None
             };
             let (old, new) = (Image::of(&old, Some(&before)), Image::of(&new, Some(&attributes)));
-            let change = Change::new(pool, &write.table, &write.name, old, new, Source::Item).await?;
-            let (with_it, without_it) = (written + pool.tx.weight_of(change.bytes()), echoed - echo_bytes(write));
+            let change = ItemChange::new(bucket, &write.table, &write.name, old, new, ValueOrigin::Item).await?;
+            let (with_it, without_it) = (
+                written + bucket.tx.weight_of(change.bytes()),
+                echoed - echo_bytes(write),
+            );
             let fits = with_it <= moment.limits.writes_bytes && with_it + without_it <= moment.limits.done_bytes;
             if !(fits || is_first) {
                 unprocessed.0 |= 1 << position;
                 continue;
             }
             (written, echoed, is_first) = (with_it, without_it, false);
-            change.apply(pool, usage.consumed(write.table_name)).await;
-            let metrics = self.wanted.metrics(pool, &write.table, &attributes).await;
+            change.apply(bucket, usage.consumed(write.table_name)).await;
+            let metrics = self.wanted.metrics(bucket, &write.table, &attributes).await;
             usage.add_metrics(write.table_name, metrics);
         }
-        Ok((usage.reply(self.wanted.capacity, None), unprocessed))
+        let reply = usage.reply(self.wanted.capacity, None);
+        Ok(Applied { reply, unprocessed })
     }
 
     /// Adds `UnprocessedItems`.
@@ -179,7 +189,7 @@ impl BatchWrite {
     }
 }
 
-impl Task for BatchWrite {
+impl Command for BatchWrite {
     fn needs(&self) -> Vec<Need> {
         self.parts.iter().map(|(table, _)| table.need(Access::Write)).collect()
     }
@@ -188,23 +198,23 @@ impl Task for BatchWrite {
         Mode::Write
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
-        let place = async {
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
+        let hash_prefix = async {
             let (table, writes) = self.parts.first()?;
-            let table = pool.table(&table.name).await.ok()?;
-            let given = pool.decode_keys(&table, &writes.first()?.attributes).await.ok()?;
-            Some(keys::place(&table, &given))
+            let table = bucket.table(&table.name).await.ok()?;
+            let given = bucket.decode_keys(&table, &writes.first()?.attributes).await.ok()?;
+            Some(keys::hash_prefix(&table, &given))
         };
-        place.await.unwrap_or_default()
+        hash_prefix.await.unwrap_or_default()
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        (self.check(pool).await.ok()?.into_iter()).for_each(|write| plan.read(write.name));
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        (self.check(bucket).await.ok()?.into_iter()).for_each(|write| plan.read(write.name));
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (reply, unprocessed) = self.apply(pool).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let Applied { reply, unprocessed } = self.apply(bucket).await?;
         Ok(self.reply(reply, unprocessed))
     }
 }

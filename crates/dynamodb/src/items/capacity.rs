@@ -13,13 +13,13 @@ const WRITE_UNIT_BYTES: usize = 1 << 10;
 
 /// `ReturnConsumedCapacity`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Detail {
+pub(crate) enum ReturnCapacity {
     None,
     Total,
     Indexes,
 }
 
-impl Detail {
+impl ReturnCapacity {
     pub(crate) fn of(request: &Json<'_>) -> Self {
         match request.text("ReturnConsumedCapacity") {
             Some("TOTAL") => Self::Total,
@@ -31,7 +31,7 @@ impl Detail {
 
 /// What a transaction uses capacity for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Use {
+pub(crate) enum CapacityUse {
     Read,
     Write,
 }
@@ -46,13 +46,13 @@ pub(crate) fn write_units(bytes: usize) -> f64 {
 
 /// The units of one table and its indexes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Consumed {
+pub(crate) struct ConsumedCapacity {
     table: f64,
     local: BTreeMap<String, f64>,
     global: BTreeMap<String, f64>,
 }
 
-impl Consumed {
+impl ConsumedCapacity {
     pub(crate) fn add(&mut self, index: Option<&Index>, units: f64) {
         *match index.map(|index| (index.scope, index.name.clone())) {
             None => &mut self.table,
@@ -66,16 +66,21 @@ impl Consumed {
     }
 
     /// The value of `ConsumedCapacity`, if it was asked for.
-    pub(crate) fn reply(&self, table: &str, detail: Detail) -> Option<Reply> {
+    pub(crate) fn reply(&self, table: &str, detail: ReturnCapacity) -> Option<Reply> {
         self.reply_as(table, detail, None)
     }
 
     /// A transaction costs twice the table's units, but not twice those of indexes, and names them by their use.
-    pub(crate) fn reply_as(&self, table: &str, detail: Detail, transaction: Option<Use>) -> Option<Reply> {
+    pub(crate) fn reply_as(
+        &self,
+        table: &str,
+        detail: ReturnCapacity,
+        transaction: Option<CapacityUse>,
+    ) -> Option<Reply> {
         let units = |units: f64| match (Reply::new().with("CapacityUnits", units), transaction) {
             (reply, None) => reply,
-            (reply, Some(Use::Read)) => reply.with("ReadCapacityUnits", units),
-            (reply, Some(Use::Write)) => reply.with("WriteCapacityUnits", units),
+            (reply, Some(CapacityUse::Read)) => reply.with("ReadCapacityUnits", units),
+            (reply, Some(CapacityUse::Write)) => reply.with("WriteCapacityUnits", units),
         };
         let each = |indexes: &BTreeMap<String, f64>| {
             let add = |all: Reply, (name, own): (&String, &f64)| all.with(name, units(*own));
@@ -84,9 +89,9 @@ impl Consumed {
         let surcharge = transaction.map_or(0.0, |_| self.table);
         let total = || units(self.total() + surcharge).with("TableName", table);
         match detail {
-            Detail::None => None,
-            Detail::Total => Some(total()),
-            Detail::Indexes => Some(
+            ReturnCapacity::None => None,
+            ReturnCapacity::Total => Some(total()),
+            ReturnCapacity::Indexes => Some(
                 (total().with("Table", units(self.table + surcharge)))
                     .with_some("LocalSecondaryIndexes", each(&self.local))
                     .with_some("GlobalSecondaryIndexes", each(&self.global)),

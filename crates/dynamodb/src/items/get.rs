@@ -4,17 +4,17 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::expression::{Expressions, Form, Projection};
+use crate::command::{Command, Mode};
+use crate::expression::{Expressions, Projection, RequestKind};
 use crate::items::action::attributes;
-use crate::items::capacity::{Consumed, Detail, read_units};
+use crate::items::capacity::{ConsumedCapacity, ReturnCapacity, read_units};
 use crate::items::keys;
 use crate::items::table_name::TableName;
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::value::{Item, StoredItem};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,20 +28,28 @@ pub(crate) struct Read {
 pub(crate) struct Get {
     read: Read,
     is_consistent: bool,
-    capacity: Detail,
+    capacity: ReturnCapacity,
+}
+
+/// The result of reading one item by its key.
+pub(crate) struct Fetched {
+    /// The size of the whole item, by which capacity is charged; 0 if there is none.
+    pub size: usize,
+    /// What the projection leaves of the item.
+    pub item: Option<StoredItem>,
 }
 
 impl Read {
     pub(super) fn of(request: &Json<'_>) -> Result<Self> {
         let table = TableName::of(request)?;
-        Expressions::check_styles(request, Form::Get)?;
+        Expressions::check_styles(request, RequestKind::Get)?;
         let key = keys::bounded(attributes(request, "Key")?);
-        let projection = Expressions::read(request, Form::Get)?.projection;
+        let projection = Expressions::read(request, RequestKind::Get)?.projection;
         Ok(Self { table, key, projection })
     }
 
-    pub(crate) async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        plan.read(pool.table(&self.table.name).await.ok()?.item_name(&self.key)?);
+    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        plan.read(bucket.table(&self.table.name).await.ok()?.item_name(&self.key)?);
         Some(())
     }
 }
@@ -50,26 +58,23 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Get> {
     let get = Get {
         read: Read::of(request)?,
         is_consistent: request.bool("ConsistentRead") == Some(true),
-        capacity: Detail::of(request),
+        capacity: ReturnCapacity::of(request),
     };
     Ok(get)
 }
 
 /// The size of the whole item, and what the projection leaves of it.
-pub(crate) async fn fetch(
-    pool: &Pool,
-    name: &Name,
-    projection: Option<&Projection>,
-) -> Result<(usize, Option<StoredItem>)> {
-    let Some(item) = pool.tx.get(name).await.map(StoredItem) else {
-        return Ok((0, None));
+pub(crate) async fn fetch(bucket: &Bucket, name: &Name, projection: Option<&Projection>) -> Result<Fetched> {
+    let Some(item) = bucket.tx.get(name).await.map(StoredItem) else {
+        return Ok(Fetched { size: 0, item: None });
     };
     let size = item.size();
     let Some(projection) = projection else {
-        return Ok((size, Some(item)));
+        return Ok(Fetched { size, item: Some(item) });
     };
-    let part = projection.of(&pool.decode(&item).await?);
-    Ok((size, Some(pool.encode(&part).await)))
+    let part = projection.of(&bucket.decode(&item).await?);
+    let item = Some(bucket.encode(&part).await);
+    Ok(Fetched { size, item })
 }
 
 pub(super) fn mode(is_consistent: bool) -> Mode {
@@ -80,7 +85,7 @@ pub(super) fn mode(is_consistent: bool) -> Mode {
     }
 }
 
-impl Task for Get {
+impl Command for Get {
     fn needs(&self) -> Vec<Need> {
         vec![self.read.table.need(Access::Read)]
     }
@@ -89,15 +94,15 @@ impl Task for Get {
         mode(self.is_consistent)
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        self.read.plan(pool, plan).await
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        self.read.plan(bucket, plan).await
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let Read { table, key, projection } = &self.read;
-        let name = keys::name_of_key(&*pool.table(&table.name).await?, key)?;
-        let (size, item) = fetch(pool, &name, projection.as_ref()).await?;
-        let mut consumed = Consumed::default();
+        let name = keys::name_of_key(&*bucket.table(&table.name).await?, key)?;
+        let Fetched { size, item } = fetch(bucket, &name, projection.as_ref()).await?;
+        let mut consumed = ConsumedCapacity::default();
         consumed.add(None, read_units(size, self.is_consistent));
         let capacity = consumed.reply(table.as_given(), self.capacity);
         Ok((Reply::new().with_some("ConsumedCapacity", capacity)).with_some("Item", item))

@@ -5,14 +5,14 @@ use torc_txn::Name;
 use crate::items::messages;
 use crate::limits::PARTITION_KEY_BYTES_MAX;
 use crate::protocol::error::{Error, Result};
-use crate::storage::key_check::{Fault, fault};
-use crate::storage::names::{Hash, Place};
+use crate::storage::key_check::{BadKey, KeyFault, first_bad_key};
+use crate::storage::names::{Hash, HashPrefix};
 use crate::storage::schema::{Index, KeyAttribute, Table};
 use crate::value::{Item, Value};
 
 /// Where the values of an index's keys come from. AWS has other texts for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum ValueOrigin {
     Item,
     /// An item that is restored. Global indexes leave it out if it does not fit.
     Backup,
@@ -47,7 +47,7 @@ pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
 /// The name of an item that is to be put.
 pub(super) fn name_of_new_item(table: &Table, item: &Item) -> Result<Name> {
     let name = name_of_item(table, item)?;
-    check_indexes(&table.indexes, Source::Item, |name| item.get(name))?;
+    check_indexes(&table.indexes, ValueOrigin::Item, |name| item.get(name))?;
     Ok(name)
 }
 
@@ -59,40 +59,43 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
             return Err(messages::key_type(key, value));
         }
     }
-    match fault(&table.keys, |name| item.get(name)) {
+    match first_bad_key(&table.keys, |name| item.get(name)) {
         None => table.item_name(item).ok_or_else(messages::key_mismatch),
-        Some((key, Fault::Empty)) => Err(messages::empty_key(key)),
-        Some((key, _)) if table.keys.partition.contains(key) => Err(messages::partition_key_too_long()),
+        Some(BadKey {
+            key,
+            fault: KeyFault::Empty,
+        }) => Err(messages::empty_key(key)),
+        Some(BadKey { key, .. }) if table.keys.partition.contains(key) => Err(messages::partition_key_too_long()),
         Some(_) => Err(messages::sort_key_too_long()),
     }
 }
 
 /// The place of an item or a key, for [`Task::place`](crate::command::Task::place).
-pub(crate) fn place(table: &Table, item: &Item) -> Place {
+pub(crate) fn hash_prefix(table: &Table, item: &Item) -> HashPrefix {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
-    Hash::of(table.salt, values).place()
+    Hash::of(table.salt, values).hash_prefix()
 }
 
 /// Checks the values that there are for the keys of these indexes. The error names the first index by the alphabet.
 pub(super) fn check_indexes<'a>(
     indexes: impl IntoIterator<Item = &'a Index>,
-    source: Source,
+    origin: ValueOrigin,
     value: impl Fn(&str) -> Option<&'a Value>,
 ) -> Result<()> {
-    let faults = (indexes.into_iter()).filter_map(|index| Some((index, fault(&index.keys, &value)?)));
+    let faults = (indexes.into_iter()).filter_map(|index| Some((index, first_bad_key(&index.keys, &value)?)));
     match faults.min_by_key(|(index, _)| &index.name) {
-        Some((index, (key, fault))) => Err(index_error(index, key, fault, source)),
+        Some((index, BadKey { key, fault })) => Err(index_error(index, key, fault, origin)),
         None => Ok(()),
     }
 }
 
-fn index_error(index: &Index, key: &KeyAttribute, fault: Fault<'_>, source: Source) -> Error {
-    match (fault, source) {
-        (Fault::Empty, Source::Item | Source::Backup) => messages::empty_index_key(index, key),
-        (Fault::Empty, _) => messages::index_key_emptied(key),
-        (Fault::Type(_), Source::Update) => messages::index_key_updated_to_type(),
-        (Fault::Type(value), _) => messages::index_key_type(index, key, value),
-        (Fault::Length { .. }, Source::Update) => messages::index_key_updated_too_long(),
-        (Fault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
+fn index_error(index: &Index, key: &KeyAttribute, fault: KeyFault<'_>, origin: ValueOrigin) -> Error {
+    match (fault, origin) {
+        (KeyFault::Empty, ValueOrigin::Item | ValueOrigin::Backup) => messages::empty_index_key(index, key),
+        (KeyFault::Empty, _) => messages::index_key_emptied(key),
+        (KeyFault::Type(_), ValueOrigin::Update) => messages::index_key_updated_to_type(),
+        (KeyFault::Type(value), _) => messages::index_key_type(index, key, value),
+        (KeyFault::Length { .. }, ValueOrigin::Update) => messages::index_key_updated_too_long(),
+        (KeyFault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
     }
 }

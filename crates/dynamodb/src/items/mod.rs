@@ -13,13 +13,13 @@ pub(crate) mod transact;
 mod usage;
 pub(crate) mod write;
 
-pub(crate) use action::{Action, Failure, Write, Written};
-pub(crate) use batch_write::Unprocessed;
-pub(crate) use get::{Read, fetch};
+pub(crate) use action::{Failure, Updated, Write, WriteAction, Written};
+pub(crate) use batch_write::{Applied, Unprocessed};
+pub(crate) use get::{Fetched, Read, fetch};
 pub(crate) use table_name::TableName;
-pub(crate) use usage::{Usage, Wanted};
+pub(crate) use usage::{ReturnUsage, Usage};
 
-use crate::command::{Compile, tasks};
+use crate::command::{Compile, commands};
 use crate::protocol::json::Json;
 
 pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
@@ -41,7 +41,7 @@ pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     }),
 ];
 
-tasks! {
+commands! {
     Request {
         Get(get::Get),
         Write(single::SingleWrite),

@@ -3,31 +3,31 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::expression::{Expressions, Form};
-use crate::items::action::{Action, Write, Written, attributes};
-use crate::items::capacity::Consumed;
+use crate::command::{Command, Mode};
+use crate::expression::{Expressions, RequestKind};
+use crate::items::action::{Write, WriteAction, Written, attributes};
+use crate::items::capacity::ConsumedCapacity;
 use crate::items::table_name::TableName;
-use crate::items::usage::Wanted;
+use crate::items::usage::ReturnUsage;
 use crate::items::{keys, messages};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::value::StoredItem;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SingleWrite {
     write: Write,
-    returns: Returns,
-    wanted: Wanted,
+    returns: ReturnValues,
+    wanted: ReturnUsage,
 }
 
 /// `ReturnValues`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Returns {
+enum ReturnValues {
     None,
     AllOld,
     AllNew,
@@ -58,52 +58,52 @@ pub(super) fn compile_delete(request: &Json<'_>) -> Result<SingleWrite> {
 
 fn compile(request: &Json<'_>, verb: Verb) -> Result<SingleWrite> {
     let returns = match request.text("ReturnValues") {
-        Some("ALL_OLD") => Returns::AllOld,
-        Some("ALL_NEW") => Returns::AllNew,
-        Some("UPDATED_OLD") => Returns::UpdatedOld,
-        Some("UPDATED_NEW") => Returns::UpdatedNew,
-        _ => Returns::None,
+        Some("ALL_OLD") => ReturnValues::AllOld,
+        Some("ALL_NEW") => ReturnValues::AllNew,
+        Some("UPDATED_OLD") => ReturnValues::UpdatedOld,
+        Some("UPDATED_NEW") => ReturnValues::UpdatedNew,
+        _ => ReturnValues::None,
     };
     let write = verb.read(request, returns).map_err(messages::of_single_write)?;
     write.action.check_size()?;
-    let wanted = Wanted::of(request);
+    let wanted = ReturnUsage::of(request);
     Ok(SingleWrite { write, returns, wanted })
 }
 
 impl Verb {
     /// Reads one action of a transaction.
     pub(super) fn read_action(self, request: &Json<'_>) -> Result<Write> {
-        let write = self.read(request, Returns::None)?;
+        let write = self.read(request, ReturnValues::None)?;
         write.action.check_size().map(|()| write)
     }
 
-    fn read(self, request: &Json<'_>, returns: Returns) -> Result<Write> {
+    fn read(self, request: &Json<'_>, returns: ReturnValues) -> Result<Write> {
         let table = TableName::of(request)?;
-        let form = if self == Self::Update {
-            Form::Update
+        let kind = if self == Self::Update {
+            RequestKind::Update
         } else {
-            Form::Write
+            RequestKind::Write
         };
-        Expressions::check_styles(request, form)?;
+        Expressions::check_styles(request, kind)?;
         let item = attributes(request, if self == Self::Put { "Item" } else { "Key" })?;
-        if self != Self::Update && !matches!(returns, Returns::None | Returns::AllOld) {
+        if self != Self::Update && !matches!(returns, ReturnValues::None | ReturnValues::AllOld) {
             return Err(messages::only_old_values());
         }
-        let Expressions { condition, update, .. } = Expressions::read(request, form)?;
+        let Expressions { condition, update, .. } = Expressions::read(request, kind)?;
         let action = match self {
             Self::Put if matches!(request.get("torc:restore"), Some(Json::Bool(true))) => {
-                Action::Restore(StoredItem::new(&item))
+                WriteAction::Restore(StoredItem::new(&item))
             }
-            Self::Put => Action::Put(StoredItem::new(&item)),
-            Self::Update => Action::Update(keys::bounded(item), update.unwrap_or_default()),
-            Self::Delete => Action::Delete(keys::bounded(item)),
-            Self::Check => Action::Check(keys::bounded(item)),
+            Self::Put => WriteAction::Put(StoredItem::new(&item)),
+            Self::Update => WriteAction::Update(keys::bounded(item), update.unwrap_or_default()),
+            Self::Delete => WriteAction::Delete(keys::bounded(item)),
+            Self::Check => WriteAction::Check(keys::bounded(item)),
         };
         Ok(Write {
             table,
             action,
             condition,
-            shows_old: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
+            returns_old_on_failure: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
         })
     }
 }
@@ -111,17 +111,17 @@ impl Verb {
 impl SingleWrite {
     fn returned(&self, Written { old, new, updated }: Written) -> Option<StoredItem> {
         let touched = match (self.returns, &self.write.action, updated) {
-            (Returns::AllOld, ..) => return old,
-            (Returns::AllNew, ..) => return new,
-            (Returns::UpdatedOld, Action::Update(_, update), Some((old, _))) => update.touched(&old),
-            (Returns::UpdatedNew, Action::Update(_, update), Some((_, new))) => update.touched(&new),
+            (ReturnValues::AllOld, ..) => return old,
+            (ReturnValues::AllNew, ..) => return new,
+            (ReturnValues::UpdatedOld, WriteAction::Update(_, update), Some(item)) => update.touched(&item.old),
+            (ReturnValues::UpdatedNew, WriteAction::Update(_, update), Some(item)) => update.touched(&item.new),
             _ => return None,
         };
         (!touched.is_empty()).then(|| StoredItem::new(&touched))
     }
 }
 
-impl Task for SingleWrite {
+impl Command for SingleWrite {
     fn needs(&self) -> Vec<Need> {
         vec![self.write.need()]
     }
@@ -130,19 +130,19 @@ impl Task for SingleWrite {
         Mode::Write
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
-        self.write.place(pool).await.unwrap_or_default()
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
+        self.write.hash_prefix(bucket).await.unwrap_or_default()
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        self.write.plan(pool, plan).await
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        self.write.plan(bucket, plan).await
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (write, mut consumed) = (&self.write, Consumed::default());
-        let written = write.perform(pool, &mut consumed).await?;
-        let table = pool.table(&write.table.name).await?;
-        let metrics = write.metrics(pool, &table, self.wanted).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let (write, mut consumed) = (&self.write, ConsumedCapacity::default());
+        let written = write.perform(bucket, &mut consumed).await?;
+        let table = bucket.table(&write.table.name).await?;
+        let metrics = write.metrics(bucket, &table, self.wanted).await?;
         let capacity = consumed.reply(write.table.as_given(), self.wanted.capacity);
         Ok((Reply::new().with_some("Attributes", self.returned(written)))
             .with_some("ConsumedCapacity", capacity)

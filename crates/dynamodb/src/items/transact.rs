@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::idempotency::token::Token;
+use crate::command::{Command, Mode};
+use crate::idempotency::token::ClientRequestToken;
 use crate::items::action::{Failure, Write};
-use crate::items::capacity::{Detail, Use, read_units};
-use crate::items::get::{Read, fetch};
+use crate::items::capacity::{CapacityUse, ReturnCapacity, read_units};
+use crate::items::get::{Fetched, Read, fetch};
 use crate::items::single::Verb;
-use crate::items::usage::{Usage, Wanted};
+use crate::items::usage::{ReturnUsage, Usage};
 use crate::items::{keys, messages};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
 use crate::mutants::{Mutant, active};
@@ -22,8 +22,8 @@ use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::{Error, ErrorKind, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 use crate::value::{StoredItem, item_from_json, item_size};
 
@@ -37,20 +37,20 @@ const VERBS: [(&str, Verb); 4] = [
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TransactGet {
     reads: Vec<Read>,
-    capacity: Detail,
+    capacity: ReturnCapacity,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TransactWrite {
     writes: Vec<Write>,
-    wanted: Wanted,
-    token: Option<Token>,
+    wanted: ReturnUsage,
+    token: Option<ClientRequestToken>,
 }
 
 pub(super) fn compile_reads(request: &Json<'_>) -> Result<TransactGet> {
     let actions = request.list("TransactItems").unwrap_or_default().iter();
     let reads = actions.map(|action| Read::of(action.get("Get").unwrap_or(&Json::Null)));
-    let (reads, capacity) = (reads.collect::<Result<_>>()?, Detail::of(request));
+    let (reads, capacity) = (reads.collect::<Result<_>>()?, ReturnCapacity::of(request));
     Ok(TransactGet { reads, capacity })
 }
 
@@ -74,21 +74,26 @@ pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<
     if bytes > TRANSACTION_BYTES_MAX {
         return Err(messages::transaction_too_large(bytes));
     }
-    let wanted = Wanted::of(request);
-    let token = Token::of(request, caller, &(&writes, wanted));
+    let wanted = ReturnUsage::of(request);
+    let token = ClientRequestToken::of(request, caller, &(&writes, wanted));
     Ok(TransactWrite { writes, wanted, token })
 }
 
 /// Each read's item, and `ConsumedCapacity`. TransactGetItems leaves out an item of which the projection leaves
 /// nothing; ExecuteTransaction keeps it.
-pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail, keeps_empty: bool) -> Result<Reply> {
-    let tables = tables(pool, reads.iter().map(|read| &*read.table.name)).await?;
+pub(crate) async fn read(
+    bucket: &Bucket,
+    reads: &[Read],
+    capacity: ReturnCapacity,
+    keeps_empty: bool,
+) -> Result<Reply> {
+    let tables = tables(bucket, reads.iter().map(|read| &*read.table.name)).await?;
     let names = (reads.iter().zip(&tables)).map(|(read, table)| keys::name_of_key(table, &read.key));
     let names = distinct(names.collect())?;
     let (mut responses, mut usage, mut bytes) = (Vec::new(), Usage::default(), 0);
     for (read, name) in reads.iter().zip(&names) {
-        let (size, item) = fetch(pool, name, read.projection.as_ref()).await?;
-        pool.check_work()?;
+        let Fetched { size, item } = fetch(bucket, name, read.projection.as_ref()).await?;
+        bucket.check_work()?;
         usage.consumed(&read.table).add(None, read_units(size, true));
         bytes += item.as_ref().map_or(0, StoredItem::size);
         if bytes > TRANSACTION_BYTES_MAX {
@@ -96,20 +101,27 @@ pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail, keeps_em
         }
         responses.push(Reply::new().with_some("Item", item.filter(|item| keeps_empty || item.size() > 0)));
     }
-    Ok(usage.reply(capacity, Some(Use::Read)).with("Responses", responses))
+    Ok(usage
+        .reply(capacity, Some(CapacityUse::Read))
+        .with("Responses", responses))
 }
 
 /// Its caller must take all writes back after an error, as a task's does.
-pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, wanted: Wanted) -> Result<Reply> {
+pub(crate) async fn write(
+    bucket: &Bucket,
+    writes: &[Write],
+    token: Option<&ClientRequestToken>,
+    wanted: ReturnUsage,
+) -> Result<Reply> {
     if let Some(token) = token
-        && let Some(reply) = token.recall(pool).await?
+        && let Some(reply) = token.recall(bucket).await?
     {
         return Ok(reply);
     }
-    let tables = tables(pool, writes.iter().map(|write| &*write.table.name)).await?;
+    let tables = tables(bucket, writes.iter().map(|write| &*write.table.name)).await?;
     let mut names = Vec::new();
     for (write, table) in writes.iter().zip(&tables) {
-        names.push(write.check(pool, table).await);
+        names.push(write.check(bucket, table).await);
     }
     let mut errors = names.iter().filter_map(|name| name.as_ref().err());
     if let Some(error) = errors.find(|error| messages::is_of_empty_key(error)) {
@@ -119,8 +131,8 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
     // A repeat under the same token is charged for reading the items.
     let (mut usage, mut repeat, mut failures) = (Usage::default(), Usage::default(), Vec::new());
     for ((write, table), name) in writes.iter().zip(&tables).zip(&names) {
-        let written = write.apply(pool, table, name, usage.consumed(&write.table)).await;
-        pool.check_work()?;
+        let written = write.apply(bucket, table, name, usage.consumed(&write.table)).await;
+        bucket.check_work()?;
         let written = match written {
             Ok(written) => written,
             Err(failure)
@@ -140,15 +152,15 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
         failures.push(None);
         let size = written.old.iter().chain(&written.new).map(StoredItem::size).max();
         (repeat.consumed(&write.table)).add(None, read_units(size.unwrap_or(0), true));
-        usage.add_metrics(&write.table, write.metrics(pool, table, wanted).await?);
+        usage.add_metrics(&write.table, write.metrics(bucket, table, wanted).await?);
     }
     if failures.iter().any(Option::is_some) {
         return Err(cancelled(&failures));
     }
     if let Some(token) = token.filter(|_| mode(writes) == Mode::Write) {
-        token.remember(pool, &repeat.reply(wanted.capacity, Some(Use::Read)));
+        token.remember(bucket, &repeat.reply(wanted.capacity, Some(CapacityUse::Read)));
     }
-    Ok(usage.reply(wanted.capacity, Some(Use::Write)))
+    Ok(usage.reply(wanted.capacity, Some(CapacityUse::Write)))
 }
 
 /// The grant to read is enough for checks, so a transaction of nothing else must store nothing.
@@ -178,13 +190,13 @@ pub(crate) fn cancelled(failures: &[Option<Failure>]) -> Error {
     messages::transaction_cancelled(&Vec::from_iter(failures.iter().map(code))).with(reasons)
 }
 
-async fn tables(pool: &Pool, names: impl ExactSizeIterator<Item = &str>) -> Result<Vec<Rc<Table>>> {
+async fn tables(bucket: &Bucket, names: impl ExactSizeIterator<Item = &str>) -> Result<Vec<Rc<Table>>> {
     if names.len() > TRANSACTION_ITEMS_MAX {
         return Err(messages::batch_too_long("transaction"));
     }
     let mut tables = Vec::new();
     for name in names {
-        tables.push(pool.table(name).await?);
+        tables.push(bucket.table(name).await?);
     }
     Ok(tables)
 }
@@ -202,7 +214,7 @@ fn distinct(names: Vec<Result<Name>>) -> Result<Vec<Name>> {
     Ok(names)
 }
 
-impl Task for TransactGet {
+impl Command for TransactGet {
     fn needs(&self) -> Vec<Need> {
         self.reads.iter().map(|read| read.table.need(Access::Read)).collect()
     }
@@ -211,19 +223,19 @@ impl Task for TransactGet {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for read in &self.reads {
-            read.plan(pool, plan).await;
+            read.plan(bucket, plan).await;
         }
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        read(pool, &self.reads, self.capacity, false).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        read(bucket, &self.reads, self.capacity, false).await
     }
 }
 
-impl Task for TransactWrite {
+impl Command for TransactWrite {
     fn needs(&self) -> Vec<Need> {
         self.writes.iter().map(Write::need).collect()
     }
@@ -232,22 +244,22 @@ impl Task for TransactWrite {
         mode(&self.writes)
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
         match self.writes.first() {
-            Some(write) => write.place(pool).await.unwrap_or_default(),
-            None => Place::default(),
+            Some(write) => write.hash_prefix(bucket).await.unwrap_or_default(),
+            None => HashPrefix::default(),
         }
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for write in &self.writes {
-            write.plan(pool, plan).await;
+            write.plan(bucket, plan).await;
         }
         plan.read(self.token?.name());
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        write(pool, &self.writes, self.token.as_ref(), self.wanted).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        write(bucket, &self.writes, self.token.as_ref(), self.wanted).await
     }
 }

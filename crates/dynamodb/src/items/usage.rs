@@ -2,41 +2,37 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::items::capacity::{Consumed, Detail, Use};
+use crate::items::capacity::{CapacityUse, ConsumedCapacity, ReturnCapacity};
 use crate::items::table_name::TableName;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::{Scope, Table};
 use crate::value::Item;
 
 /// What a write is to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Wanted {
-    pub capacity: Detail,
+pub(crate) struct ReturnUsage {
+    pub capacity: ReturnCapacity,
     pub has_metrics: bool,
 }
 
-impl Wanted {
+impl ReturnUsage {
     pub(crate) fn of(request: &Json<'_>) -> Self {
         Self {
-            capacity: Detail::of(request),
+            capacity: ReturnCapacity::of(request),
             has_metrics: request.text("ReturnItemCollectionMetrics") == Some("SIZE"),
         }
     }
 
     /// The metrics of the collection of an item that has been written. Only tables with a local index have them.
     /// Collections are not counted one by one, so the upper bound is the size of all that were written in the group.
-    pub(super) async fn metrics(self, pool: &Pool, table: &Table, item: &Item) -> Option<Reply> {
+    pub(super) async fn metrics(self, bucket: &Bucket, table: &Table, item: &Item) -> Option<Reply> {
         if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
             return None;
         }
-        let counts = pool
-            .counts_near(table.number, &table.item_name(item)?)
-            .await
-            .1
-            .at_least_zero()
-            .0;
+        let record = bucket.counts_near(table.number, &table.item_name(item)?).await;
+        let counts = record.counts.at_least_zero().0;
         let own = counts
             .iter()
             .filter(|(scope, _)| !matches!(scope, Some(Scope::Global(_))));
@@ -50,34 +46,44 @@ impl Wanted {
 
 /// What a batch or a transaction has used of each table, in the order of the request.
 #[derive(Default)]
-pub(crate) struct Usage<'a>(Vec<(&'a TableName, Consumed, Vec<Reply>)>);
+pub(crate) struct Usage<'a>(Vec<TableUsage<'a>>);
+
+struct TableUsage<'a> {
+    table: &'a TableName,
+    consumed: ConsumedCapacity,
+    metrics: Vec<Reply>,
+}
 
 impl<'a> Usage<'a> {
-    pub(crate) fn consumed(&mut self, table: &'a TableName) -> &mut Consumed {
-        &mut self.of(table).1
+    pub(crate) fn consumed(&mut self, table: &'a TableName) -> &mut ConsumedCapacity {
+        &mut self.of(table).consumed
     }
 
     pub(super) fn add_metrics(&mut self, table: &'a TableName, metrics: Option<Reply>) {
-        let known = &mut self.of(table).2;
+        let known = &mut self.of(table).metrics;
         known.extend(metrics.filter(|metrics| !known.contains(metrics)));
     }
 
-    fn of(&mut self, table: &'a TableName) -> &mut (&'a TableName, Consumed, Vec<Reply>) {
-        let known = self.0.iter().position(|(known, ..)| known.name == table.name);
+    fn of(&mut self, table: &'a TableName) -> &mut TableUsage<'a> {
+        let known = self.0.iter().position(|known| known.table.name == table.name);
         let at = known.unwrap_or_else(|| {
-            self.0.push((table, Consumed::default(), Vec::new()));
+            self.0.push(TableUsage {
+                table,
+                consumed: ConsumedCapacity::default(),
+                metrics: Vec::new(),
+            });
             self.0.len() - 1
         });
         &mut self.0[at]
     }
 
     /// A transaction says what it has used the units for.
-    pub(crate) fn reply(&self, detail: Detail, transaction: Option<Use>) -> Reply {
-        let each = (self.0.iter()).map(|(table, consumed, _)| consumed.reply_as(table.as_given(), detail, transaction));
+    pub(crate) fn reply(&self, detail: ReturnCapacity, transaction: Option<CapacityUse>) -> Reply {
+        let each = (self.0.iter()).map(|usage| usage.consumed.reply_as(usage.table.as_given(), detail, transaction));
         let capacity: Option<Vec<Reply>> = each.collect();
-        let measured = self.0.iter().filter(|(.., metrics)| !metrics.is_empty());
-        let metrics = measured.fold(None, |all: Option<Reply>, (table, _, metrics)| {
-            Some(all.unwrap_or_default().with(table.as_given(), metrics))
+        let measured = self.0.iter().filter(|usage| !usage.metrics.is_empty());
+        let metrics = measured.fold(None, |all: Option<Reply>, usage| {
+            Some(all.unwrap_or_default().with(usage.table.as_given(), &usage.metrics))
         });
         (Reply::new().with_some("ConsumedCapacity", capacity)).with_some("ItemCollectionMetrics", metrics)
     }

@@ -3,16 +3,17 @@
 use torc_txn::Name;
 use torc_txn::limits::ITEM_BYTES;
 
-use crate::indexes::entries::{Entry, entry, entry_name};
+use crate::indexes::entries::{IndexEntry, entry, entry_name};
 use crate::indexes::queues;
-use crate::items::capacity::{Consumed, write_units};
-use crate::items::keys::{self, Source};
+use crate::items::capacity::{ConsumedCapacity, write_units};
+use crate::items::keys::{self, ValueOrigin};
 use crate::items::messages;
 use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX};
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::job_errors;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::CountsRecord;
 use crate::storage::names;
 use crate::storage::schema::{Index, Projected, Scope, Table};
 use crate::streams::{self, Cause};
@@ -31,35 +32,44 @@ pub(super) struct Image<'a> {
 }
 
 /// A write that has passed its checks.
-pub(super) struct Change<'a> {
+pub(super) struct ItemChange<'a> {
     table: &'a Table,
     name: &'a Name,
     old: Option<Image<'a>>,
     new: Option<Image<'a>>,
     /// The old and the new entry in each index where they differ.
-    entries: Vec<(&'a Index, Option<Entry>, Option<Entry>)>,
+    entries: Vec<EntryChange<'a>>,
     cause: Cause,
+}
+
+/// An item's entry in one index, before and after a write.
+struct EntryChange<'a> {
+    index: &'a Index,
+    old: Option<IndexEntry>,
+    new: Option<IndexEntry>,
 }
 
 /// Deletes the expired item of this name, which the caller has read. It works on a full disk.
 pub(crate) async fn delete(
-    pool: &Pool,
+    bucket: &Bucket,
     table: &Table,
     name: &Name,
     stored: &StoredItem,
     attributes: &Item,
 ) -> Result<()> {
-    let change = Change::new(
-        pool,
+    let change = ItemChange::new(
+        bucket,
         table,
         name,
         Some(Image { stored, attributes }),
         None,
-        Source::Item,
+        ValueOrigin::Item,
     )
     .await?;
     let cause = Cause::Expiry;
-    Change { cause, ..change }.apply(pool, &mut Consumed::default()).await;
+    ItemChange { cause, ..change }
+        .apply(bucket, &mut ConsumedCapacity::default())
+        .await;
     Ok(())
 }
 
@@ -73,42 +83,54 @@ impl<'a> Image<'a> {
         Some(Self { stored, attributes })
     }
 
-    async fn entry(image: Option<Self>, pool: &Pool, table: &Table, index: &Index, name: &Name) -> Option<Entry> {
+    async fn entry(
+        image: Option<Self>,
+        bucket: &Bucket,
+        table: &Table,
+        index: &Index,
+        name: &Name,
+    ) -> Option<IndexEntry> {
         let Self { stored, attributes } = image?;
         match index.projected {
-            Projected::All => Some((entry_name(table, index, attributes, name)?, stored.clone())),
-            _ => entry(pool, table, index, attributes, name).await,
+            Projected::All => Some(IndexEntry {
+                name: entry_name(table, index, attributes, name)?,
+                item: stored.clone(),
+            }),
+            _ => entry(bucket, table, index, attributes, name).await,
         }
     }
 }
 
-impl<'a> Change<'a> {
+impl<'a> ItemChange<'a> {
     pub(super) async fn new(
-        pool: &Pool,
+        bucket: &Bucket,
         table: &'a Table,
         name: &'a Name,
         old: Option<Image<'a>>,
         new: Option<Image<'a>>,
-        source: Source,
+        origin: ValueOrigin,
     ) -> Result<Self> {
         if let Some(new) = new {
-            check(table, old, new, source)?;
+            check(table, old, new, origin)?;
         }
         // At AWS an item shares its limit with its entries in local indexes.
         let (mut entries, mut bytes) = (Vec::new(), new.map_or(0, |new| new.stored.size()));
         for index in &table.indexes {
-            let old = Image::entry(old, pool, table, index, name).await;
-            let new = Image::entry(new, pool, table, index, name).await;
-            if let (Scope::Local(_), Some((_, entry))) = (index.scope, &new) {
-                bytes += entry.size();
+            let old = Image::entry(old, bucket, table, index, name).await;
+            let new = Image::entry(new, bucket, table, index, name).await;
+            if let (Scope::Local(_), Some(entry)) = (index.scope, &new) {
+                bytes += entry.item.size();
             }
             if old != new && !(index.is_backfilling && active(Mutant::BackfillingIndexIgnored)) {
-                entries.push((index, old, new));
+                entries.push(EntryChange { index, old, new });
             }
         }
         if bytes > ITEM_BYTES_MAX {
-            return Err(too_large(source));
-        } else if new.is_some() && entries.iter().any(|(index, ..)| is_apart(pool, index)) && pool.tx.is_behind() {
+            return Err(too_large(origin));
+        } else if new.is_some()
+            && entries.iter().any(|entry| is_asynchronous(bucket, entry.index))
+            && bucket.tx.is_behind()
+        {
             return Err(job_errors::indexes_behind());
         }
         Ok(Self {
@@ -125,9 +147,9 @@ impl<'a> Change<'a> {
     pub(super) fn bytes(&self) -> usize {
         let record =
             |name: &Name, value: Option<&StoredItem>| ITEM_BYTES + name.len() + value.map_or(0, |value| value.0.len());
-        let entries = self.entries.iter().map(|(_, old, new)| {
-            old.as_ref().map_or(0, |(name, _)| record(name, None))
-                + new.as_ref().map_or(0, |(name, entry)| record(name, Some(entry)))
+        let entries = self.entries.iter().map(|EntryChange { old, new, .. }| {
+            old.as_ref().map_or(0, |old| record(&old.name, None))
+                + new.as_ref().map_or(0, |new| record(&new.name, Some(&new.item)))
         });
         let [old, new] = [self.old, self.new].map(|image| record(self.name, image.map(|image| image.stored)));
         // The keys of a stream record are no longer than its item.
@@ -138,7 +160,7 @@ impl<'a> Change<'a> {
         new + entries.sum::<usize>() + of_stream
     }
 
-    pub(super) async fn apply(self, pool: &Pool, consumed: &mut Consumed) {
+    pub(super) async fn apply(self, bucket: &Bucket, consumed: &mut ConsumedCapacity) {
         let (table, [old, new]) = (self.table, [self.old, self.new].map(|image| Some(image?.stored)));
         let (old_size, new_size) = (old.map(StoredItem::size), new.map(StoredItem::size));
         consumed.add(None, write_units(old_size.max(new_size).unwrap_or(0)));
@@ -146,20 +168,20 @@ impl<'a> Change<'a> {
             return;
         }
         match new {
-            Some(new) => pool.tx.put(self.name.clone(), new.0.clone()),
-            None => pool.tx.delete(self.name.clone()),
+            Some(new) => bucket.tx.put(self.name.clone(), new.0.clone()),
+            None => bucket.tx.delete(self.name.clone()),
         }
         let [old_item, new_item] = [self.old, self.new].map(|image| Some(image?.attributes));
-        ttl::on_write(pool, table, self.name, old_item, new_item);
+        ttl::on_write(bucket, table, self.name, old_item, new_item);
         if let Some(attributes) = new_item.or(old_item) {
-            streams::append(pool, table, (self.name, attributes), [old, new], self.cause).await;
+            streams::append(bucket, table, self.name, attributes, old, new, self.cause).await;
         }
         let mut sizes = Vec::from_iter((old_size != new_size).then_some((None, old_size, new_size)));
-        for (index, old, new) in self.entries {
+        for EntryChange { index, old, new } in self.entries {
             let [old_units, new_units] =
-                [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.1.size())));
+                [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.item.size())));
             // An entry that moves is a deletion and a write.
-            let has_left = (old.as_ref()).is_some_and(|old| new.as_ref().is_none_or(|new| new.0 != old.0));
+            let has_left = (old.as_ref()).is_some_and(|old| new.as_ref().is_none_or(|new| new.name != old.name));
             consumed.add(
                 Some(index),
                 if has_left {
@@ -168,57 +190,59 @@ impl<'a> Change<'a> {
                     old_units.max(new_units)
                 },
             );
-            if is_apart(pool, index) {
+            if is_asynchronous(bucket, index) {
                 let left = old.filter(|_| has_left && !active(Mutant::OldEntryKept));
-                let changes = left.map(|(name, _)| (name, None)).into_iter();
-                for (name, entry) in changes.chain(new.map(|(name, entry)| (name, Some(entry)))) {
-                    queues::set_or_queue(pool, table, self.name, (name, entry), names::WRITE_QUEUE).await;
+                let changes = left.map(|old| (old.name, None)).into_iter();
+                for (name, entry) in changes.chain(new.map(|new| (new.name, Some(new.item)))) {
+                    queues::set_or_queue(bucket, table, self.name, name, entry, names::WRITE_QUEUE).await;
                 }
                 continue;
             }
-            let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|(_, entry)| entry.size()));
+            let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|entry| entry.item.size()));
             // The backfill may not have reached this item, and has not counted it then.
-            if let Some((name, _)) = old.as_ref().filter(|_| index.is_backfilling) {
-                old_size = pool.tx.get(name).await.and(old_size);
+            if let Some(IndexEntry { name, .. }) = old.as_ref().filter(|_| index.is_backfilling) {
+                old_size = bucket.tx.get(name).await.and(old_size);
             }
             sizes.extend((old_size != new_size).then_some((Some(index.scope), old_size, new_size)));
-            if let Some((name, entry)) = old.filter(|_| !(has_left && active(Mutant::OldEntryKept))) {
-                pool.tx.delete_unread(name, entry.0.len());
+            if let Some(IndexEntry { name, item }) = old.filter(|_| !(has_left && active(Mutant::OldEntryKept))) {
+                bucket.tx.delete_unread(name, item.0.len());
             }
-            new.into_iter().for_each(|(name, entry)| pool.tx.put(name, entry.0));
+            if let Some(IndexEntry { name, item }) = new {
+                bucket.tx.put(name, item.0);
+            }
         }
         if !sizes.is_empty() {
-            let (name, mut counts) = pool.counts_near(table.number, self.name).await;
+            let CountsRecord { name, mut counts } = bucket.counts_near(table.number, self.name).await;
             (sizes.into_iter()).for_each(|(scope, old, new)| counts.replace(scope, old, new));
-            pool.put_counts(name, &counts);
+            bucket.put_counts(name, &counts);
         }
         let bytes = old_size.unwrap_or(0) + new_size.unwrap_or(0);
-        pool.tx.work((1 + table.indexes.len()) * (1 + bytes / 1024)).await;
+        bucket.tx.work((1 + table.indexes.len()) * (1 + bytes / 1024)).await;
     }
 }
 
-fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, source: Source) -> Result<()> {
+fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, origin: ValueOrigin) -> Result<()> {
     if new.attributes.values().any(|value| value.levels() > NESTING_MAX) {
         return Err(value_messages::nested_too_deeply());
     }
     // An item that a backfill has skipped can still be updated elsewhere.
-    let is_touched = |index: &&Index| match old.filter(|_| source == Source::Update) {
+    let is_touched = |index: &&Index| match old.filter(|_| origin == ValueOrigin::Update) {
         Some(old) => (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name)),
-        None => source != Source::Backup || matches!(index.scope, Scope::Local(_)),
+        None => origin != ValueOrigin::Backup || matches!(index.scope, Scope::Local(_)),
     };
-    keys::check_indexes(table.indexes.iter().filter(is_touched), source, |name| {
+    keys::check_indexes(table.indexes.iter().filter(is_touched), origin, |name| {
         new.attributes.get(name)
     })
 }
 
-fn too_large(source: Source) -> Error {
-    match source {
-        Source::Item | Source::Backup => messages::item_too_large(),
-        Source::Constants | Source::Update => messages::updated_item_too_large(),
+fn too_large(origin: ValueOrigin) -> Error {
+    match origin {
+        ValueOrigin::Item | ValueOrigin::Backup => messages::item_too_large(),
+        ValueOrigin::Constants | ValueOrigin::Update => messages::updated_item_too_large(),
     }
 }
 
 /// True if the index's entries may lie in other groups than their items, or may be queued since a restore.
-fn is_apart(pool: &Pool, index: &Index) -> bool {
-    matches!(index.scope, Scope::Global(_)) && (pool.tx.is_split() || queues::may_have_some(pool))
+fn is_asynchronous(bucket: &Bucket, index: &Index) -> bool {
+    matches!(index.scope, Scope::Global(_)) && (bucket.tx.is_split() || queues::may_have_entries(bucket))
 }

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::items::capacity::{Consumed, Detail, read_units};
-use crate::items::{Failure, Read, TableName, Usage, Write, fetch, keys, messages as item_messages};
+use crate::command::{Command, Mode};
+use crate::items::capacity::{ConsumedCapacity, ReturnCapacity, read_units};
+use crate::items::{Failure, Fetched, Read, TableName, Usage, Write, fetch, keys, messages as item_messages};
 use crate::limits::BATCH_WRITES_MAX;
 use crate::partiql::statement::{Statement, Verb, mode_of};
 use crate::partiql::{grammar, item, messages, select};
@@ -17,8 +17,8 @@ use crate::protocol::caller::Need;
 use crate::protocol::error::{Error, ErrorKind, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 use crate::value::StoredItem;
 
@@ -26,19 +26,19 @@ use crate::value::StoredItem;
 pub(crate) struct Batch {
     /// Or why one could not be read.
     statements: Vec<std::result::Result<Statement, String>>,
-    detail: Detail,
+    detail: ReturnCapacity,
 }
 
 /// A statement that has been translated for its table.
-struct Member<'a> {
+struct BatchMember<'a> {
     statement: &'a Statement,
     table: Rc<Table>,
-    operation: Operation,
+    operation: ItemOperation,
     /// Of its item, if the operation passes its own checks.
     name: Result<Name>,
 }
 
-enum Operation {
+enum ItemOperation {
     Read(Read),
     Write(Write),
 }
@@ -53,11 +53,11 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Batch> {
             Err(error) => return Err(error),
         });
     }
-    let detail = Detail::of(request);
+    let detail = ReturnCapacity::of(request);
     Ok(Batch { statements, detail })
 }
 
-impl Task for Batch {
+impl Command for Batch {
     fn needs(&self) -> Vec<Need> {
         self.statements.iter().flatten().map(Statement::need).collect()
     }
@@ -66,26 +66,26 @@ impl Task for Batch {
         mode_of(self.statements.iter().flatten())
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
-        item::place(pool, self.statements.iter().flatten().next()).await
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
+        item::hash_prefix(bucket, self.statements.iter().flatten().next()).await
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for statement in self.statements.iter().flatten() {
-            item::plan(pool, statement, plan).await;
+            item::plan(bucket, statement, plan).await;
         }
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let members = self.members(pool).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let members = self.members(bucket).await?;
         let (mut responses, mut usage) = (Vec::new(), Usage::default());
         for member in &members {
             responses.push(match member {
-                Ok(member) => member.response(pool, usage.consumed(member.table_name())).await?,
+                Ok(member) => member.response(bucket, usage.consumed(member.table_name())).await?,
                 Err(error) => refusal(error.clone().into())?,
             });
-            pool.check_work()?;
+            bucket.check_work()?;
         }
         Ok(usage.reply(self.detail, None).with("Responses", responses))
     }
@@ -93,17 +93,17 @@ impl Task for Batch {
 
 impl Batch {
     /// Fails, before anything is written, for what is wrong with them together.
-    async fn members(&self, pool: &Pool) -> Result<Vec<Result<Member<'_>>>> {
+    async fn members(&self, bucket: &Bucket) -> Result<Vec<Result<BatchMember<'_>>>> {
         if self.statements.len() > BATCH_WRITES_MAX {
             return Err(item_messages::batch_too_long("BatchExecuteStatement"));
         }
         let (mut members, mut are_reads, mut names) = (Vec::new(), BTreeSet::new(), Vec::new());
         for statement in &self.statements {
             let member = match statement {
-                Ok(statement) => Member::new(pool, statement).await,
+                Ok(statement) => BatchMember::new(bucket, statement).await,
                 Err(message) => Err(Error::validation(message)),
             };
-            pool.check_work()?;
+            bucket.check_work()?;
             match &member {
                 Ok(Some(member)) => {
                     are_reads.insert(member.statement.select().is_some());
@@ -124,20 +124,20 @@ impl Batch {
     }
 }
 
-impl<'a> Member<'a> {
+impl<'a> BatchMember<'a> {
     /// `None` for a read of more than one item.
-    async fn new(pool: &Pool, statement: &'a Statement) -> Result<Option<Self>> {
-        pool.spend(statement.work_ns()).await;
-        let table = pool.table(&statement.table).await?;
+    async fn new(bucket: &Bucket, statement: &'a Statement) -> Result<Option<Self>> {
+        bucket.spend(statement.work_ns()).await;
+        let table = bucket.table(&statement.table).await?;
         let (name, operation) = if let Some(select) = statement.select() {
             let Some(read) = item::read(select::source(&table, statement)?, statement, select)? else {
                 return Ok(None);
             };
-            (keys::name_of_key(&table, &read.key), Operation::Read(read))
+            (keys::name_of_key(&table, &read.key), ItemOperation::Read(read))
         } else {
             let write = item::write(&table, statement)?;
-            item::check_key(pool, &table, &write).await?;
-            (write.check(pool, &table).await, Operation::Write(write))
+            item::check_key(bucket, &table, &write).await?;
+            (write.check(bucket, &table).await, ItemOperation::Write(write))
         };
         Ok(Some(Self {
             statement,
@@ -148,28 +148,32 @@ impl<'a> Member<'a> {
     }
 
     fn table_name(&self) -> &TableName {
-        let (Operation::Read(Read { table, .. }) | Operation::Write(Write { table, .. })) = &self.operation;
+        let (ItemOperation::Read(Read { table, .. }) | ItemOperation::Write(Write { table, .. })) = &self.operation;
         table
     }
 
-    async fn response(&self, pool: &Pool, consumed: &mut Consumed) -> Result<Reply> {
-        let response = match self.perform(pool, consumed).await {
+    async fn response(&self, bucket: &Bucket, consumed: &mut ConsumedCapacity) -> Result<Reply> {
+        let response = match self.perform(bucket, consumed).await {
             Ok(item) => Reply::new().with_some("Item", item),
             Err(failure) => refusal(failure)?,
         };
         Ok(response.with("TableName", &self.table.name))
     }
 
-    async fn perform(&self, pool: &Pool, consumed: &mut Consumed) -> std::result::Result<Option<StoredItem>, Failure> {
+    async fn perform(
+        &self,
+        bucket: &Bucket,
+        consumed: &mut ConsumedCapacity,
+    ) -> std::result::Result<Option<StoredItem>, Failure> {
         let name = self.name.clone()?;
         match &self.operation {
-            Operation::Read(read) => {
-                let (size, item) = fetch(pool, &name, read.projection.as_ref()).await?;
+            ItemOperation::Read(read) => {
+                let Fetched { size, item } = fetch(bucket, &name, read.projection.as_ref()).await?;
                 consumed.add(None, read_units(size, self.statement.is_consistent));
                 Ok(item)
             }
-            Operation::Write(write) => {
-                let written = write.apply(pool, &self.table, &name, consumed).await?;
+            ItemOperation::Write(write) => {
+                let written = write.apply(bucket, &self.table, &name, consumed).await?;
                 Ok(item::returned(self.statement, written))
             }
         }

@@ -14,7 +14,7 @@ use crate::partiql::parser::{Kind, Node, Parser};
 use crate::partiql::position::Position;
 use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
 use crate::partiql::tokens::Token;
-use crate::partiql::update::{self, Change};
+use crate::partiql::update::{self, UpdateClause};
 use crate::partiql::{condition, literals, messages};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
@@ -34,11 +34,16 @@ struct Clauses {
 
 enum VerbClause {
     /// The columns, which are none for `*`, and the order, with `true` for DESC.
-    Select(Vec<Node>, Vec<(Node, bool)>),
+    Select(Vec<Node>, Vec<OrderClause>),
     Insert(Node),
-    Update(Vec<Change>),
+    Update(Vec<UpdateClause>),
     Delete,
     Exists,
+}
+
+struct OrderClause {
+    node: Node,
+    is_descending: bool,
 }
 
 struct SourceClause {
@@ -74,7 +79,7 @@ pub(super) fn read(request: &Json<'_>) -> Result<Statement> {
         },
         condition: clauses.condition.as_ref().map(condition::compile).transpose()?,
         returning: clauses.returning,
-        shows_old: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
+        returns_old_on_failure: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
         is_consistent: request.bool("ConsistentRead") == Some(true),
     })
 }
@@ -135,7 +140,9 @@ fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
     if parser.take("order") {
         parser.expect("by", "Expected BY")?;
         while order.is_empty() || parser.take(",") {
-            order.push((parser.node()?, !parser.take("asc") && parser.take("desc")));
+            let node = parser.node()?;
+            let is_descending = !parser.take("asc") && parser.take("desc");
+            order.push(OrderClause { node, is_descending });
         }
     }
     let at = parser.position();
@@ -194,7 +201,8 @@ fn changes(parser: &mut Parser<'_>) -> Result<VerbClause> {
         if is_set {
             parser.expect("=", "Expected '='")?;
         }
-        changes.push((target, is_set.then(|| parser.node()).transpose()?));
+        let value = is_set.then(|| parser.node()).transpose()?;
+        changes.push(UpdateClause { target, value });
     }
 }
 
@@ -221,7 +229,7 @@ fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<Stri
     }
 }
 
-fn select(columns: Vec<Node>, order: Vec<(Node, bool)>, has_condition: bool) -> Result<Select> {
+fn select(columns: Vec<Node>, order: Vec<OrderClause>, has_condition: bool) -> Result<Select> {
     let (mut paths, mut names) = (Vec::new(), BTreeSet::new());
     for column in columns {
         let Kind::Path(path) = column.kind else {
@@ -235,13 +243,15 @@ fn select(columns: Vec<Node>, order: Vec<(Node, bool)>, has_condition: bool) -> 
     if !order.is_empty() && !has_condition {
         return Err(messages::order_without_where());
     }
-    let order = order.into_iter().map(|(node, is_descending)| match node.kind {
-        Kind::Path(Path { attribute, steps }) if steps.is_empty() => Ok(Order {
-            attribute,
-            is_descending,
-        }),
-        _ => Err(messages::order_by_path(node.at)),
-    });
+    let order = order
+        .into_iter()
+        .map(|OrderClause { node, is_descending }| match node.kind {
+            Kind::Path(Path { attribute, steps }) if steps.is_empty() => Ok(Order {
+                attribute,
+                is_descending,
+            }),
+            _ => Err(messages::order_by_path(node.at)),
+        });
     let (columns, order) = ((!paths.is_empty()).then_some(paths), order.collect::<Result<_>>()?);
     Ok(Select { columns, order })
 }

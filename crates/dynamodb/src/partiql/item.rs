@@ -1,15 +1,15 @@
 //! Statements on one item, as the reads and writes that the operations on items have.
 
 use crate::expression::{Condition, Operand, Path, Projection, Term, Test, check_disjoint};
-use crate::items::{Action, Read, TableName, Write, Written, keys};
+use crate::items::{Read, TableName, Updated, Write, WriteAction, Written, keys};
 use crate::partiql::branches::{self, Branch};
 use crate::partiql::messages;
-use crate::partiql::select_plan::{Plan, check_type};
+use crate::partiql::select_plan::{SelectPlan, check_type};
 use crate::partiql::statement::{Returning, Select, Statement, Verb};
 use crate::protocol::error::{Error, Result};
-use crate::query_scan::source::Source;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::query_scan::source::TableOrIndex;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 use crate::value::{Item, StoredItem};
 
@@ -44,8 +44,8 @@ impl Key {
 }
 
 /// `None` unless it selects by the table's whole key, and by nothing else.
-pub(super) fn read(source: Source<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
-    Plan::new(source, statement.condition.as_ref(), &select.order)?;
+pub(super) fn read(source: TableOrIndex<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
+    SelectPlan::new(source, statement.condition.as_ref(), &select.order)?;
     check_disjoint(select.columns.iter().flatten())?;
     let is_item = |key: &Key| source.index.is_none() && key.is_whole(source.table) && !key.has_more;
     let Some(key) = Key::of(source.table, statement).ok().filter(is_item) else {
@@ -65,9 +65,9 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     }
     let (key, mut condition) = (Key::of(table, statement)?, statement.condition.clone());
     let action = match (&statement.verb, statement.returning) {
-        (Verb::Insert(item), _) => Action::Insert(item.clone()),
+        (Verb::Insert(item), _) => WriteAction::Insert(item.clone()),
         // The condition has the key, so it is false for an absent item, which is not created.
-        (Verb::Update(update), _) => Action::Update(key.attributes, update.clone()),
+        (Verb::Update(update), _) => WriteAction::Update(key.attributes, update.clone()),
         (Verb::Delete, Some(Returning { is_all, is_new })) if !is_all || is_new => {
             return Err(messages::returning_of_delete(is_all, is_new));
         }
@@ -76,17 +76,17 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
                 .filter(|_| key.has_more)
                 .map(|own| or_absent(own, table))
                 .transpose()?;
-            Action::Delete(key.attributes)
+            WriteAction::Delete(key.attributes)
         }
-        (Verb::Exists, _) if key.is_whole(table) && key.has_more => Action::Check(key.attributes),
+        (Verb::Exists, _) if key.is_whole(table) && key.has_more => WriteAction::Check(key.attributes),
         (Verb::Exists | Verb::Select(_), _) => return Err(messages::exists_without_item()),
     };
-    let (table, shows_old) = (TableName::new(&statement.table)?, statement.shows_old);
+    let (table, returns_old_on_failure) = (TableName::new(&statement.table)?, statement.returns_old_on_failure);
     Ok(Write {
         table,
         action,
         condition,
-        shows_old,
+        returns_old_on_failure,
     })
 }
 
@@ -101,11 +101,11 @@ fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Re
     Condition::new(terms, constants)
 }
 
-pub(super) async fn check_key(pool: &Pool, table: &Table, write: &Write) -> Result<()> {
-    let attributes = write.action.keys(pool, table).await?;
+pub(super) async fn check_key(bucket: &Bucket, table: &Table, write: &Write) -> Result<()> {
+    let attributes = write.action.keys(bucket, table).await?;
     let missing = |name: &str| -> Error {
         match write.action {
-            Action::Insert(_) => messages::item_without_key(name),
+            WriteAction::Insert(_) => messages::item_without_key(name),
             _ => messages::where_without_key(),
         }
     };
@@ -121,7 +121,7 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
     if is_all {
         return if is_new { written.new } else { written.old };
     }
-    let (Verb::Update(update), Some((old, new))) = (&statement.verb, written.updated) else {
+    let (Verb::Update(update), Some(Updated { old, new })) = (&statement.verb, written.updated) else {
         return None;
     };
     // Unlike in UpdateItem, a removed element of a list shows as the one that has taken its place.
@@ -130,28 +130,28 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
 }
 
 /// For [`Task::place`](crate::command::Task::place).
-pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
-    let place = async {
+pub(super) async fn hash_prefix(bucket: &Bucket, statement: Option<&Statement>) -> HashPrefix {
+    let hash_prefix = async {
         let statement = statement?;
-        let table = pool.table(&statement.table).await.ok()?;
+        let table = bucket.table(&statement.table).await.ok()?;
         let key = match &statement.verb {
-            Verb::Insert(item) => pool.decode_keys(&table, item).await.ok()?,
+            Verb::Insert(item) => bucket.decode_keys(&table, item).await.ok()?,
             _ => Key::of(&table, statement).ok()?.attributes,
         };
-        Some(keys::place(&table, &key))
+        Some(keys::hash_prefix(&table, &key))
     };
-    place.await.unwrap_or_default()
+    hash_prefix.await.unwrap_or_default()
 }
 
 /// For [`Task::plan`](crate::command::Task::plan).
-pub(super) async fn plan(pool: &Pool, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
-    pool.spend(statement.work_ns()).await;
-    let table = pool.table(&statement.table).await.ok()?;
+pub(super) async fn plan(bucket: &Bucket, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
+    bucket.spend(statement.work_ns()).await;
+    let table = bucket.table(&statement.table).await.ok()?;
     let Some(select) = statement.select() else {
-        return write(&table, statement).ok()?.plan(pool, plan).await;
+        return write(&table, statement).ok()?.plan(bucket, plan).await;
     };
-    let source = Source::find(&table, statement.index.as_deref())?;
-    let spans = Plan::new(source, statement.condition.as_ref(), &select.order)
+    let source = TableOrIndex::find(&table, statement.index.as_deref())?;
+    let spans = SelectPlan::new(source, statement.condition.as_ref(), &select.order)
         .ok()?
         .spans;
     spans.iter().for_each(|span| plan.touch(span.slot()));

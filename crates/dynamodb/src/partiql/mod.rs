@@ -24,7 +24,7 @@ mod tokens;
 mod transaction;
 mod update;
 
-use crate::command::{Compile, tasks};
+use crate::command::{Compile, commands};
 
 pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     ("ExecuteStatement", |json, _| single::compile(json).map(Request::Single)),
@@ -36,7 +36,7 @@ pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     }),
 ];
 
-tasks! {
+commands! {
     Request {
         Single(single::Single),
         Batch(batch::Batch),

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use crate::expression::Path;
-use crate::items::capacity::{Detail, read_units};
+use crate::items::capacity::{ReturnCapacity, read_units};
 use crate::partiql::grammar::column_name;
 use crate::partiql::messages;
 use crate::partiql::next_token::NextToken;
-use crate::partiql::select_plan::Plan;
+use crate::partiql::select_plan::SelectPlan;
 use crate::partiql::statement::{Select, Statement};
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 use crate::query_scan::reader::{Output, Page, Reader, Stop};
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::Table;
 use crate::value::Item;
 
@@ -22,11 +22,11 @@ use crate::value::Item;
 pub(super) struct Paging<'a> {
     pub limit: Option<u32>,
     pub token: Option<&'a NextToken>,
-    pub detail: Detail,
+    pub detail: ReturnCapacity,
 }
 
-pub(super) fn source<'a>(table: &'a Table, statement: &Statement) -> Result<Source<'a>> {
-    let source = Source::find(table, statement.index.as_deref()).ok_or_else(messages::no_index)?;
+pub(super) fn source<'a>(table: &'a Table, statement: &Statement) -> Result<TableOrIndex<'a>> {
+    let source = TableOrIndex::find(table, statement.index.as_deref()).ok_or_else(messages::no_index)?;
     if statement.is_consistent && source.is_global() {
         return Err(messages::consistent_global_read());
     }
@@ -34,11 +34,11 @@ pub(super) fn source<'a>(table: &'a Table, statement: &Statement) -> Result<Sour
     Ok(source)
 }
 
-pub(super) async fn run(pool: &Pool, statement: &Statement, select: &Select, paging: Paging<'_>) -> Result<Reply> {
-    let table = pool.table(&statement.table).await?;
+pub(super) async fn run(bucket: &Bucket, statement: &Statement, select: &Select, paging: Paging<'_>) -> Result<Reply> {
+    let table = bucket.table(&statement.table).await?;
     let source = source(&table, statement)?;
     let fetches = source.must_fetch(select.columns.iter().flatten())?;
-    let Plan { mut spans, direction } = Plan::new(source, statement.condition.as_ref(), &select.order)?;
+    let SelectPlan { mut spans, direction } = SelectPlan::new(source, statement.condition.as_ref(), &select.order)?;
     let first = paging.token.map_or(0, |token| token.span.into());
     if let Some(token) = paging.token {
         let span = spans.get_mut(first).ok_or_else(messages::invalid_token)?;
@@ -71,11 +71,11 @@ pub(super) async fn run(pool: &Pool, statement: &Statement, select: &Select, pag
         page.consumed.add(source.index, read_units(0, statement.is_consistent));
     }
     let (mut token, mut last) = (None, None);
-    if let Some((span, stop)) = read(pool, &reader, spans, first, &mut page).await? {
+    if let Some((span, stop)) = read(bucket, &reader, spans, first, &mut page).await? {
         let (span, front) = (span as u8, stop.front.into());
         token = Some(NextToken { span, front }.write(statement));
         if let Some(record) = stop.last {
-            last = Some(source.key_of(pool, &record).await?);
+            last = Some(source.key_of(bucket, &record).await?);
         }
     }
     Ok(Reply::new()
@@ -87,7 +87,7 @@ pub(super) async fn run(pool: &Pool, statement: &Statement, select: &Select, pag
 
 /// Where the page has ended, and in which span.
 async fn read(
-    pool: &Pool,
+    bucket: &Bucket,
     reader: &Reader<'_>,
     spans: Vec<Span>,
     first: usize,
@@ -98,7 +98,7 @@ async fn read(
             let front = span.front(reader.direction).clone();
             Some(Stop { front, last: None })
         } else {
-            reader.read(pool, span, page).await?
+            reader.read(bucket, span, page).await?
         };
         if let Some(stop) = stop {
             return Ok(Some((number, stop)));

@@ -11,26 +11,26 @@ use crate::partiql::messages;
 use crate::partiql::statement::Order;
 use crate::protocol::error::Result;
 use crate::query_scan::key_condition::check_lengths;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
 use crate::storage::schema::KeyAttribute;
 use crate::value::Value;
 
-pub(super) struct Plan {
+pub(super) struct SelectPlan {
     pub spans: Vec<Span>,
     /// Within each span.
     pub direction: Direction,
 }
 
 /// What is read for a branch.
-struct Read<'a> {
+struct BranchRead<'a> {
     partition: Vec<&'a Value>,
     span: Span,
     is_loose: bool,
 }
 
-impl Plan {
-    pub(super) fn new(source: Source<'_>, condition: Option<&Condition>, order: &[Order]) -> Result<Self> {
+impl SelectPlan {
+    pub(super) fn new(source: TableOrIndex<'_>, condition: Option<&Condition>, order: &[Order]) -> Result<Self> {
         let keys = source.keys();
         let mut paths = condition.into_iter().flat_map(Condition::paths);
         if let Some(path) = paths.find(|path| !path.steps.is_empty() && keys.has(&path.attribute)) {
@@ -47,7 +47,7 @@ impl Plan {
             };
             check_types(branch)?;
             let (span, is_loose) = (span_of(source, branch, &partition)?, branch.is_loose);
-            reads.extend((!span.is_empty()).then_some(Read {
+            reads.extend((!span.is_empty()).then_some(BranchRead {
                 partition,
                 span,
                 is_loose,
@@ -61,7 +61,7 @@ impl Plan {
         Self::ordered(source, reads, order)
     }
 
-    fn scan(source: Source<'_>, order: &[Order]) -> Result<Self> {
+    fn scan(source: TableOrIndex<'_>, order: &[Order]) -> Result<Self> {
         if !order.is_empty() {
             return Err(messages::order_without_partition());
         }
@@ -70,7 +70,7 @@ impl Plan {
     }
 
     /// As in DynamoDB, the order within a partition is descending if an ORDER BY names no sort key.
-    fn ordered(source: Source<'_>, mut reads: Vec<Read<'_>>, order: &[Order]) -> Result<Self> {
+    fn ordered(source: TableOrIndex<'_>, mut reads: Vec<BranchRead<'_>>, order: &[Order]) -> Result<Self> {
         let direction_of = |keys: &[KeyAttribute]| {
             let order = order
                 .iter()
@@ -129,7 +129,7 @@ pub(super) fn check_type(key: &KeyAttribute, value: &Value) -> Result<()> {
 }
 
 /// The first sort keys that have one value each narrow it, and all comparisons of the next.
-fn span_of(source: Source<'_>, branch: &Branch<'_>, partition: &[&Value]) -> Result<Span> {
+fn span_of(source: TableOrIndex<'_>, branch: &Branch<'_>, partition: &[&Value]) -> Result<Span> {
     let sort = &source.keys().sort;
     let leading = sort.iter().take(sort.len().saturating_sub(1));
     let equal: Vec<&Value> = leading.map_while(|key| branch.value_of(key)).collect();
@@ -145,9 +145,9 @@ fn span_of(source: Source<'_>, branch: &Branch<'_>, partition: &[&Value]) -> Res
 }
 
 /// DynamoDB refuses branches that overlap, unless one has a test of a key that is no range.
-fn disjoint(mut reads: Vec<Read<'_>>) -> Result<Vec<Read<'_>>> {
+fn disjoint(mut reads: Vec<BranchRead<'_>>) -> Result<Vec<BranchRead<'_>>> {
     reads.sort_by(|one, other| (&one.span.start, other.is_loose).cmp(&(&other.span.start, one.is_loose)));
-    let mut disjoint: Vec<Read<'_>> = Vec::new();
+    let mut disjoint: Vec<BranchRead<'_>> = Vec::new();
     for read in reads {
         match disjoint.last_mut().filter(|last| last.span.end > read.span.start) {
             Some(last) if last.is_loose || read.is_loose => {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::items::capacity::{Consumed, Detail};
+use crate::command::{Command, Mode};
+use crate::items::capacity::{ConsumedCapacity, ReturnCapacity};
 use crate::partiql::next_token::NextToken;
 use crate::partiql::select::{self, Paging};
 use crate::partiql::statement::{Statement, Verb, mode_of};
@@ -14,15 +14,15 @@ use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::query_scan::limit_of;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Single {
     statement: Statement,
     limit: Option<u32>,
     token: Option<NextToken>,
-    detail: Detail,
+    detail: ReturnCapacity,
 }
 
 pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
@@ -34,7 +34,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
         .text("NextToken")
         .map(|text| NextToken::read(text, &statement))
         .transpose()?;
-    let (limit, detail) = (limit_of(request), Detail::of(request));
+    let (limit, detail) = (limit_of(request), ReturnCapacity::of(request));
     Ok(Single {
         statement,
         limit,
@@ -43,7 +43,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
     })
 }
 
-impl Task for Single {
+impl Command for Single {
     fn needs(&self) -> Vec<Need> {
         vec![self.statement.need()]
     }
@@ -52,24 +52,24 @@ impl Task for Single {
         mode_of([&self.statement])
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
-        item::place(pool, Some(&self.statement)).await
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
+        item::hash_prefix(bucket, Some(&self.statement)).await
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        item::plan(pool, &self.statement, plan).await
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        item::plan(bucket, &self.statement, plan).await
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let (statement, limit, token, detail) = (&self.statement, self.limit, self.token.as_ref(), self.detail);
-        pool.spend(statement.work_ns()).await;
+        bucket.spend(statement.work_ns()).await;
         if let Some(select) = statement.select() {
-            return select::run(pool, statement, select, Paging { limit, token, detail }).await;
+            return select::run(bucket, statement, select, Paging { limit, token, detail }).await;
         }
-        let (table, mut consumed) = (pool.table(&statement.table).await?, Consumed::default());
+        let (table, mut consumed) = (bucket.table(&statement.table).await?, ConsumedCapacity::default());
         let write = item::write(&table, statement)?;
-        item::check_key(pool, &table, &write).await?;
-        let written = write.perform(pool, &mut consumed).await?;
+        item::check_key(bucket, &table, &write).await?;
+        let written = write.perform(bucket, &mut consumed).await?;
         Ok(Reply::new()
             .with_some("ConsumedCapacity", consumed.reply(&table.name, detail))
             .with("Items", Vec::from_iter(item::returned(statement, written))))

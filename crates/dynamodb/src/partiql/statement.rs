@@ -21,7 +21,7 @@ pub(super) struct Statement {
     pub condition: Option<Condition>,
     pub returning: Option<Returning>,
     /// `ReturnValuesOnConditionCheckFailure`.
-    pub shows_old: bool,
+    pub returns_old_on_failure: bool,
     pub is_consistent: bool,
 }
 

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::idempotency::token::Token;
-use crate::items::capacity::Detail;
-use crate::items::{Failure, Read, Wanted, Write, messages as item_messages, transact};
+use crate::command::{Command, Mode};
+use crate::idempotency::token::ClientRequestToken;
+use crate::items::capacity::ReturnCapacity;
+use crate::items::{Failure, Read, ReturnUsage, Write, messages as item_messages, transact};
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
 use crate::partiql::statement::{Statement, mode_of};
 use crate::partiql::{grammar, item, messages};
@@ -14,16 +14,16 @@ use crate::protocol::caller::{Caller, Need};
 use crate::protocol::error::{ErrorKind, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::query_scan::source::Source;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Place;
+use crate::query_scan::source::TableOrIndex;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
 use crate::storage::schema::Table;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
     statements: Vec<Statement>,
-    detail: Detail,
-    token: Option<Token>,
+    detail: ReturnCapacity,
+    token: Option<ClientRequestToken>,
 }
 
 #[derive(Default)]
@@ -39,12 +39,15 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Transac
         .iter()
         .enumerate();
     let read = |(position, member)| grammar::read(member).map_err(|error| messages::in_transaction(position, error));
-    let (statements, detail) = (members.map(read).collect::<Result<Vec<_>>>()?, Detail::of(request));
+    let (statements, detail) = (
+        members.map(read).collect::<Result<Vec<_>>>()?,
+        ReturnCapacity::of(request),
+    );
     let bytes = statements.iter().map(Statement::value_bytes).sum();
     if bytes > TRANSACTION_BYTES_MAX {
         return Err(item_messages::transaction_too_large(bytes));
     }
-    let token = Token::of(request, caller, &(&statements, detail));
+    let token = ClientRequestToken::of(request, caller, &(&statements, detail));
     Ok(Transaction {
         statements,
         detail,
@@ -52,7 +55,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Transac
     })
 }
 
-impl Task for Transaction {
+impl Command for Transaction {
     fn needs(&self) -> Vec<Need> {
         self.statements.iter().map(Statement::need).collect()
     }
@@ -64,49 +67,49 @@ impl Task for Transaction {
         }
     }
 
-    async fn place(&self, pool: &Pool) -> Place {
-        item::place(pool, self.statements.first()).await
+    async fn hash_prefix(&self, bucket: &Bucket) -> HashPrefix {
+        item::hash_prefix(bucket, self.statements.first()).await
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for statement in &self.statements {
-            item::plan(pool, statement, plan).await;
+            item::plan(bucket, statement, plan).await;
         }
         plan.read(self.token?.name());
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let Operations { reads, writes } = self.operations(pool).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let Operations { reads, writes } = self.operations(bucket).await?;
         if writes.is_empty() {
-            return transact::read(pool, &reads, self.detail, true).await;
+            return transact::read(bucket, &reads, self.detail, true).await;
         }
-        let wanted = Wanted {
+        let wanted = ReturnUsage {
             capacity: self.detail,
             has_metrics: false,
         };
-        let reply = transact::write(pool, &writes, self.token.as_ref(), wanted).await?;
+        let reply = transact::write(bucket, &writes, self.token.as_ref(), wanted).await?;
         Ok(reply.with("Responses", Vec::<Reply>::new()))
     }
 }
 
 impl Transaction {
     /// A missing table cancels the transaction, but only if no statement is invalid.
-    async fn operations(&self, pool: &Pool) -> Result<Operations> {
+    async fn operations(&self, bucket: &Bucket) -> Result<Operations> {
         if self.statements.len() > TRANSACTION_ITEMS_MAX {
             return Err(item_messages::batch_too_long("ExecuteTransaction"));
         }
         let (mut operations, mut failures, mut lacks_table) = (Operations::default(), Vec::new(), false);
         for (position, statement) in self.statements.iter().enumerate() {
-            pool.spend(statement.work_ns()).await;
-            pool.check_work()?;
-            let failure = match pool.table(&statement.table).await {
+            bucket.spend(statement.work_ns()).await;
+            bucket.check_work()?;
+            let failure = match bucket.table(&statement.table).await {
                 Ok(table) => {
                     operations
                         .add(&table, statement)
                         .map_err(|error| messages::in_transaction(position, error))?;
                     match operations.writes.last().filter(|_| statement.select().is_none()) {
-                        Some(write) => write.check(pool, &table).await.err(),
+                        Some(write) => write.check(bucket, &table).await.err(),
                         None => None,
                     }
                 }
@@ -135,7 +138,7 @@ impl Operations {
         match statement.select() {
             Some(_) if statement.index.is_some() => return Err(messages::index_in_transaction()),
             Some(select) => {
-                let read = item::read(Source { table, index: None }, statement, select)?;
+                let read = item::read(TableOrIndex { table, index: None }, statement, select)?;
                 self.reads
                     .push(read.ok_or_else(|| messages::no_item("ExecuteTransaction"))?);
             }

@@ -44,7 +44,7 @@ pub struct TableNames {
 
 impl TableNames {
     /// `None` stands for all tables.
-    pub(crate) fn are_covering(all: Option<&[Self]>, table: &str) -> bool {
+    pub(crate) fn include(all: Option<&[Self]>, table: &str) -> bool {
         let covers = |names: &Self| table == names.text || (names.is_prefix && table.starts_with(&names.text));
         all.is_none_or(|all| all.iter().any(covers))
     }

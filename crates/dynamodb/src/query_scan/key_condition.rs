@@ -5,7 +5,7 @@ use crate::items::messages as item_messages;
 use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::protocol::error::Result;
 use crate::query_scan::messages;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
 use crate::storage::schema::KeyAttribute;
 use crate::value::Value;
@@ -18,7 +18,7 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(source: Source<'_>, KeyCondition(tests): &'a KeyCondition) -> Result<Self> {
+    pub(super) fn new(source: TableOrIndex<'_>, KeyCondition(tests): &'a KeyCondition) -> Result<Self> {
         let keys = source.keys();
         if tests.len() > 2 && keys.all().count() <= 2 {
             return Err(expression_messages::key_condition_count());
@@ -53,12 +53,12 @@ impl<'a> Selection<'a> {
         })
     }
 
-    pub(super) fn span(&self, source: Source<'_>) -> Span {
+    pub(super) fn span(&self, source: TableOrIndex<'_>) -> Span {
         self.span_in(source, &self.partition)
     }
 
     /// The same sort keys in any partition.
-    pub(super) fn span_in(&self, source: Source<'_>, partition: &[&Value]) -> Span {
+    pub(super) fn span_in(&self, source: TableOrIndex<'_>, partition: &[&Value]) -> Span {
         Span::of_key(source, partition, &self.equal, self.test)
     }
 }
@@ -89,7 +89,7 @@ fn check_types(key: &KeyAttribute, test: &KeyTest) -> Result<()> {
 
 /// The values that keys are compared with must be possible as keys. That also bounds the names of a span.
 pub(crate) fn check_lengths(
-    source: Source<'_>,
+    source: TableOrIndex<'_>,
     partition: &[&Value],
     equal: &[&Value],
     test: Option<&KeyTest>,

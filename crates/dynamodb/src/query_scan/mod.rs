@@ -12,14 +12,14 @@ mod start_key;
 
 pub(crate) use request::limit_of;
 
-use crate::command::{Compile, tasks};
+use crate::command::{Compile, commands};
 
 pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     ("Query", |json, _| query::compile(json).map(Request::Query)),
     ("Scan", |json, _| scan::compile(json).map(Request::Scan)),
 ];
 
-tasks! {
+commands! {
     Request {
         Query(query::Query),
         Scan(scan::Scan),

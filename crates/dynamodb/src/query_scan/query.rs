@@ -4,19 +4,19 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::expression::messages::no_key_condition;
-use crate::expression::{Condition, Expressions, Form, KeyCondition, KeyTest};
+use crate::expression::{Condition, Expressions, KeyCondition, KeyTest, RequestKind};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::query_scan::key_condition::Selection;
 use crate::query_scan::request::PageRequest;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
 use crate::query_scan::{messages, start_key};
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::value::Item;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -29,9 +29,9 @@ pub(crate) struct Query {
 }
 
 pub(super) fn compile(request: &Json<'_>) -> Result<Query> {
-    Expressions::check_styles(request, Form::Query)?;
+    Expressions::check_styles(request, RequestKind::Query)?;
     let start = start_key::of_request(request)?;
-    let mut expressions = Expressions::read(request, Form::Query)?;
+    let mut expressions = Expressions::read(request, RequestKind::Query)?;
     let key_condition = expressions.key_condition.take().ok_or_else(no_key_condition)?;
     let query = Query {
         page: PageRequest::new(request, start, expressions)?,
@@ -42,7 +42,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Query> {
     Ok(query)
 }
 
-impl Task for Query {
+impl Command for Query {
     fn needs(&self) -> Vec<Need> {
         self.page.needs()
     }
@@ -51,20 +51,20 @@ impl Task for Query {
         self.page.mode()
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        let table = pool.table(&self.page.table.name).await.ok()?;
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        let table = bucket.table(&self.page.table.name).await.ok()?;
         plan.touch(self.span(self.page.any_source(&table)?).ok()?.slot());
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = pool.table(&self.page.table.name).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = bucket.table(&self.page.table.name).await?;
         let source = self.page.source(&table)?;
         let span = self.span(source)?;
         if let Some(filter) = &self.page.filter {
             self.check_filter(source, filter)?;
         }
-        self.page.read(pool, source, span, self.direction()).await
+        self.page.read(bucket, source, span, self.direction()).await
     }
 }
 
@@ -77,7 +77,7 @@ impl Query {
         }
     }
 
-    fn span(&self, source: Source<'_>) -> Result<Span> {
+    fn span(&self, source: TableOrIndex<'_>) -> Result<Span> {
         let selection = Selection::new(source, &self.key_condition);
         let Some(key) = &self.page.start else {
             return Ok(selection?.span(source));
@@ -91,7 +91,7 @@ impl Query {
 
     /// DynamoDB refuses a start key that no page of this query can have ended on. It looks at the key's shape before
     /// the key condition, and at its sort keys before its partition.
-    fn span_after(&self, source: Source<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
+    fn span_after(&self, source: TableOrIndex<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
         let name = start_key::name_of(source, key)?.ok_or_else(messages::invalid_start)?;
         let (selection, partition) = (selection?, start_key::values_in(key, &source.keys().partition));
         let span = selection.span_in(source, &partition);
@@ -108,7 +108,7 @@ impl Query {
         }
     }
 
-    fn check_filter(&self, source: Source<'_>, filter: &Condition) -> Result<()> {
+    fn check_filter(&self, source: TableOrIndex<'_>, filter: &Condition) -> Result<()> {
         let is_filtered = |name: &str| filter.paths().any(|path| path.attribute == name);
         match source.keys().all().find(|key| is_filtered(&key.name)) {
             Some(key) => Err(messages::key_in_filter(&key.name, self.has_legacy_filter)),

@@ -8,13 +8,13 @@ use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::{Direction, Range};
 
 use crate::expression::Condition;
-use crate::items::capacity::{Consumed, READ_UNIT_BYTES, read_units};
+use crate::items::capacity::{ConsumedCapacity, READ_UNIT_BYTES, read_units};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_SCANS_MAX, PAGE_WORK_MAX};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::work::VISIT_NS;
 use crate::value::{Item, StoredItem};
 
@@ -33,7 +33,7 @@ pub(crate) enum Output<'a> {
 }
 
 pub(crate) struct Reader<'a> {
-    pub source: Source<'a>,
+    pub source: TableOrIndex<'a>,
     pub direction: Direction,
     pub limit: Option<u32>,
     pub is_consistent: bool,
@@ -49,7 +49,7 @@ pub(crate) struct Page {
     /// The items that have passed the filter.
     pub count: usize,
     pub scanned_count: usize,
-    pub consumed: Consumed,
+    pub consumed: ConsumedCapacity,
     bytes: usize,
     work: usize,
     scans: usize,
@@ -78,12 +78,12 @@ impl Reader<'_> {
     }
 
     /// Adds the items of a span to the page. Like DynamoDB, it does not look whether any follow a full page.
-    pub(crate) async fn read(&self, pool: &Pool, mut rest: Span, page: &mut Page) -> Result<Option<Stop>> {
+    pub(crate) async fn read(&self, bucket: &Bucket, mut rest: Span, page: &mut Page) -> Result<Option<Stop>> {
         let (mut last, mut bytes) = (None, 0);
         let mut records_max = self.records_left(page).min(FIRST_SCAN_RECORDS);
         while !rest.is_empty() && !self.is_full(page) {
             let (start, end, direction) = (rest.start.clone(), rest.end.clone(), self.direction);
-            let found = pool
+            let found = bucket
                 .tx
                 .scan(Range {
                     start,
@@ -103,7 +103,7 @@ impl Reader<'_> {
             for (name, record) in found.records {
                 let record = StoredItem(record);
                 bytes += record.size();
-                self.add(pool, &record, page).await?;
+                self.add(bucket, &record, page).await?;
                 last = Some(record);
                 if self.has_all_items(page) {
                     left = Some(rest.past(&name, direction));
@@ -122,19 +122,21 @@ impl Reader<'_> {
         Ok((!rest.is_empty()).then_some(Stop { front, last }))
     }
 
-    async fn add(&self, pool: &Pool, record: &StoredItem, page: &mut Page) -> Result<()> {
-        let (mut stored, mut decoded, mut passes, work) = (record.clone(), None, true, pool.work());
-        pool.spend(RECORD_NS).await;
+    async fn add(&self, bucket: &Bucket, record: &StoredItem, page: &mut Page) -> Result<()> {
+        let (mut stored, mut decoded, mut passes, work) = (record.clone(), None, true, bucket.work());
+        bucket.spend(RECORD_NS).await;
         page.scanned_count += 1;
         page.bytes += record.size();
         if self.fetches {
-            stored = self.fetch(pool, record).await?;
+            stored = self.fetch(bucket, record).await?;
             // DynamoDB rounds each up for the page's size too, which bounds the fetches.
             page.bytes += stored.size().next_multiple_of(READ_UNIT_BYTES);
             page.consumed.add(None, read_units(stored.size(), self.is_consistent));
         }
         if let Some(filter) = self.filter {
-            passes = filter.holds(pool, decoded.insert(pool.decode(&stored).await?)).await?;
+            passes = filter
+                .holds(bucket, decoded.insert(bucket.decode(&stored).await?))
+                .await?;
         }
         page.count += usize::from(passes);
         match self.output {
@@ -142,24 +144,24 @@ impl Reader<'_> {
             Output::Part(part, paths) if passes => {
                 let item = match decoded {
                     Some(item) => item,
-                    None => pool.decode(&stored).await?,
+                    None => bucket.decode(&stored).await?,
                 };
-                pool.spend(paths * VISIT_NS).await;
-                page.items.push(pool.encode(&part(&item)).await);
+                bucket.spend(paths * VISIT_NS).await;
+                page.items.push(bucket.encode(&part(&item)).await);
             }
             Output::Nothing | Output::Whole | Output::Part(..) => {}
         }
-        page.work += pool.work() - work;
+        page.work += bucket.work() - work;
         Ok(())
     }
 
     /// A local entry is written with its item, so that is there.
-    async fn fetch(&self, pool: &Pool, entry: &StoredItem) -> Result<StoredItem> {
+    async fn fetch(&self, bucket: &Bucket, entry: &StoredItem) -> Result<StoredItem> {
         let table = self.source.table;
         let name = table
-            .item_name(&pool.decode_keys(table, entry).await?)
+            .item_name(&bucket.decode_keys(table, entry).await?)
             .ok_or_else(damaged)?;
-        pool.spend(RECORD_NS).await;
-        pool.tx.get(&name).await.map(StoredItem).ok_or_else(damaged)
+        bucket.spend(RECORD_NS).await;
+        bucket.tx.get(&name).await.map(StoredItem).ok_or_else(damaged)
     }
 }

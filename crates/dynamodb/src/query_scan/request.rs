@@ -5,17 +5,17 @@ use torc_txn::Direction;
 
 use crate::command::Mode;
 use crate::expression::{Condition, Expressions, Path, Projection};
-use crate::items::capacity::Detail;
+use crate::items::capacity::ReturnCapacity;
 use crate::items::{TableName, messages as item_messages};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::query_scan::reader::{Output, Page, Reader};
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
 use crate::query_scan::{messages, start_key};
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::{Projected, Table};
 use crate::value::Item;
 
@@ -28,7 +28,7 @@ pub(super) struct PageRequest {
     pub start: Option<Item>,
     pub filter: Option<Condition>,
     select: Select,
-    detail: Detail,
+    detail: ReturnCapacity,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ impl PageRequest {
             start,
             filter: expressions.condition,
             select: Select::of(request, expressions.projection)?,
-            detail: Detail::of(request),
+            detail: ReturnCapacity::of(request),
         })
     }
 
@@ -91,13 +91,13 @@ impl PageRequest {
     }
 
     /// For a plan, whose schema may be old.
-    pub(super) fn any_source<'a>(&self, table: &'a Table) -> Option<Source<'a>> {
-        Source::find(table, self.index.as_deref())
+    pub(super) fn any_source<'a>(&self, table: &'a Table) -> Option<TableOrIndex<'a>> {
+        TableOrIndex::find(table, self.index.as_deref())
     }
 
-    pub(super) fn source<'a>(&self, table: &'a Table) -> Result<Source<'a>> {
+    pub(super) fn source<'a>(&self, table: &'a Table) -> Result<TableOrIndex<'a>> {
         let index = self.index.as_deref();
-        let source = Source::find(table, index).ok_or_else(|| messages::no_index(index.unwrap_or_default()))?;
+        let source = TableOrIndex::find(table, index).ok_or_else(|| messages::no_index(index.unwrap_or_default()))?;
         if self.is_consistent && source.is_global() {
             return Err(messages::consistent_global_read());
         }
@@ -107,8 +107,8 @@ impl PageRequest {
 
     pub(super) async fn read(
         &self,
-        pool: &Pool,
-        source: Source<'_>,
+        bucket: &Bucket,
+        source: TableOrIndex<'_>,
         span: Span,
         direction: Direction,
     ) -> Result<Reply> {
@@ -137,9 +137,9 @@ impl PageRequest {
             output,
         };
         let mut page = Page::default();
-        let stop = reader.read(pool, span, &mut page).await?;
+        let stop = reader.read(bucket, span, &mut page).await?;
         let last = match stop {
-            Some(stop) => Some(start_key::last_evaluated_key(pool, source, stop).await?),
+            Some(stop) => Some(start_key::last_evaluated_key(bucket, source, stop).await?),
             None => None,
         };
         Ok(Reply::new()
@@ -153,7 +153,7 @@ impl PageRequest {
             .with("ScannedCount", page.scanned_count))
     }
 
-    fn fetches(&self, source: Source<'_>) -> Result<bool> {
+    fn fetches(&self, source: TableOrIndex<'_>) -> Result<bool> {
         let partial = source.index.filter(|index| index.projected != Projected::All);
         match (&self.select, partial) {
             (Select::All, Some(index)) if source.is_global() => Err(messages::select_all_of_part(&index.name)),

@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
 use torc_txn::groups::Plan;
 
-use crate::command::{Mode, Task};
-use crate::expression::{Expressions, Form};
+use crate::command::{Command, Mode};
+use crate::expression::{Expressions, RequestKind};
 use crate::items::messages as item_messages;
 use crate::protocol::caller::Need;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::query_scan::request::PageRequest;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
 use crate::query_scan::{messages, start_key};
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::KeyAttribute;
 use crate::value::Item;
 
@@ -27,7 +27,7 @@ pub(crate) struct Scan {
 }
 
 pub(super) fn compile(request: &Json<'_>) -> Result<Scan> {
-    Expressions::check_styles(request, Form::Scan)?;
+    Expressions::check_styles(request, RequestKind::Scan)?;
     let start = start_key::of_request(request)?;
     let (segment, total_segments) = match (request.integer("Segment"), request.integer("TotalSegments")) {
         (None, None) => (0, 1),
@@ -36,7 +36,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Scan> {
         (Some(segment), Some(total)) if segment >= total => return Err(messages::segment_too_high()),
         (Some(segment), Some(total)) => (segment as u32, total as u32),
     };
-    let page = PageRequest::new(request, start, Expressions::read(request, Form::Scan)?)?;
+    let page = PageRequest::new(request, start, Expressions::read(request, RequestKind::Scan)?)?;
     let scan = Scan {
         page,
         segment,
@@ -45,7 +45,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Scan> {
     Ok(scan)
 }
 
-impl Task for Scan {
+impl Command for Scan {
     fn needs(&self) -> Vec<Need> {
         self.page.needs()
     }
@@ -54,23 +54,23 @@ impl Task for Scan {
         self.page.mode()
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        let table = pool.table(&self.page.table.name).await.ok()?;
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        let table = bucket.table(&self.page.table.name).await.ok()?;
         plan.touch(self.span(self.page.any_source(&table)?).ok()?.slot());
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = pool.table(&self.page.table.name).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = bucket.table(&self.page.table.name).await?;
         let source = self.page.source(&table)?;
         self.page
-            .read(pool, source, self.span(source)?, Direction::Forwards)
+            .read(bucket, source, self.span(source)?, Direction::Forwards)
             .await
     }
 }
 
 impl Scan {
-    fn span(&self, source: Source<'_>) -> Result<Span> {
+    fn span(&self, source: TableOrIndex<'_>) -> Result<Span> {
         let span = Span::segment(source, self.segment, self.total_segments);
         let Some(key) = &self.page.start else { return Ok(span) };
         if let Some(rest) = start_key::resume(key, &span, Direction::Forwards) {
@@ -86,7 +86,7 @@ impl Scan {
 }
 
 /// The error for a start key that does not fit the schema.
-fn misfit(source: Source<'_>, key: &Item) -> Error {
+fn misfit(source: TableOrIndex<'_>, key: &Item) -> Error {
     let own = || source.index.iter().flat_map(|index| index.keys.all());
     let has_other_count = source.index.is_some() && key.len() != source.all_keys().count();
     let is_mistyped = |own: &KeyAttribute| {

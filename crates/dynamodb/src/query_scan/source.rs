@@ -5,17 +5,17 @@ use torc_txn::Name;
 use crate::expression::{Condition, Path};
 use crate::protocol::error::Result;
 use crate::query_scan::messages;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::{Index, KeyAttribute, Keys, Scope, Table};
 use crate::value::{Item, StoredItem};
 
 #[derive(Clone, Copy)]
-pub(crate) struct Source<'a> {
+pub(crate) struct TableOrIndex<'a> {
     pub table: &'a Table,
     pub index: Option<&'a Index>,
 }
 
-impl<'a> Source<'a> {
+impl<'a> TableOrIndex<'a> {
     /// `None` if the table has no such index.
     pub(crate) fn find(table: &'a Table, index: Option<&str>) -> Option<Self> {
         let index = match index {
@@ -37,8 +37,8 @@ impl<'a> Source<'a> {
     }
 
     /// Of one of its records.
-    pub(crate) async fn key_of(self, pool: &Pool, record: &StoredItem) -> Result<Item> {
-        let keys = pool.decode_keys(self.table, record).await?.into_iter();
+    pub(crate) async fn key_of(self, bucket: &Bucket, record: &StoredItem) -> Result<Item> {
+        let keys = bucket.decode_keys(self.table, record).await?.into_iter();
         Ok(keys
             .filter(|(name, _)| self.all_keys().any(|key| key.name == *name))
             .collect())

@@ -5,7 +5,7 @@ use torc_txn::Direction;
 use torc_txn::names::end_of;
 
 use crate::expression::KeyTest;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::storage::names::{Hash, after};
 use crate::value::Value;
 
@@ -20,12 +20,12 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    pub(crate) fn whole(source: Source<'_>) -> Self {
+    pub(crate) fn whole(source: TableOrIndex<'_>) -> Self {
         Self::segment(source, 0, 1)
     }
 
     /// One of `total` equal ranges of the hash, so a partition lies in one segment.
-    pub(crate) fn segment(source: Source<'_>, segment: u32, total: u32) -> Self {
+    pub(crate) fn segment(source: TableOrIndex<'_>, segment: u32, total: u32) -> Self {
         let space = source.table.space(source.index);
         let bound = |segment: u128| match u64::try_from((segment << 64) / u128::from(total.max(1))) {
             Ok(hash) => [&space[..], &hash.to_be_bytes()].concat().into(),
@@ -38,7 +38,12 @@ impl Span {
     /// The records of a partition whose first sort keys have the values `equal`, and whose next passes the test.
     ///
     /// A bound that includes an item is as tight as can be. So a page that ends on it leaves an empty span.
-    pub(crate) fn of_key(source: Source<'_>, partition: &[&Value], equal: &[&Value], test: Option<&KeyTest>) -> Self {
+    pub(crate) fn of_key(
+        source: TableOrIndex<'_>,
+        partition: &[&Value],
+        equal: &[&Value],
+        test: Option<&KeyTest>,
+    ) -> Self {
         let hash = Hash::of(source.table.salt, partition.iter().copied());
         let mut prefix = [&source.table.space(source.index)[..], &hash.0].concat();
         equal.iter().for_each(|value| value.push_as_key(&mut prefix));

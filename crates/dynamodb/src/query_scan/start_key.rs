@@ -13,9 +13,9 @@ use crate::protocol::json::Json;
 use crate::query_scan::key_condition::check_lengths;
 use crate::query_scan::messages;
 use crate::query_scan::reader::Stop;
-use crate::query_scan::source::Source;
+use crate::query_scan::source::TableOrIndex;
 use crate::query_scan::span::Span;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::KeyAttribute;
 use crate::value::{Item, Value, item_from_json, messages as value_messages};
 
@@ -33,9 +33,9 @@ pub(super) fn of_request(request: &Json<'_>) -> Result<Option<Item>> {
     })
 }
 
-pub(super) async fn last_evaluated_key(pool: &Pool, source: Source<'_>, stop: Stop) -> Result<Item> {
+pub(super) async fn last_evaluated_key(bucket: &Bucket, source: TableOrIndex<'_>, stop: Stop) -> Result<Item> {
     Ok(match stop.last {
-        Some(last) => source.key_of(pool, &last).await?,
+        Some(last) => source.key_of(bucket, &last).await?,
         None => {
             let bound = Value::S(BASE64_STANDARD.encode(stop.front));
             Item::from([(POSITION.into(), Value::L(vec![bound]))])
@@ -53,11 +53,11 @@ pub(super) fn resume(key: &Item, span: &Span, direction: Direction) -> Option<Sp
 }
 
 /// The name of the record with this key, which need not exist; `None` if the key does not fit the schema.
-pub(super) fn name_of(source: Source<'_>, key: &Item) -> Result<Option<Name>> {
+pub(super) fn name_of(source: TableOrIndex<'_>, key: &Item) -> Result<Option<Name>> {
     let Some(name) = source.name_of(key).filter(|_| key.len() == source.all_keys().count()) else {
         return Ok(None);
     };
-    for source in [source, Source { index: None, ..source }] {
+    for source in [source, TableOrIndex { index: None, ..source }] {
         let keys = source.keys();
         check_lengths(
             source,

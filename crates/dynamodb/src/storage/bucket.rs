@@ -11,7 +11,7 @@ use torc_txn::Tx;
 use crate::limits::TABLE_NAME_BYTES_MAX;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors as messages;
-use crate::storage::names::{self, Number};
+use crate::storage::names::{self, TableNumber};
 use crate::storage::schema::Table;
 
 /// More than a pool can have at once.
@@ -21,7 +21,7 @@ const DECODED_MAX: usize = 16_384;
 #[derive(Default)]
 struct Decoded(RefCell<BTreeMap<String, (Bytes, Rc<Table>)>>);
 
-pub(crate) struct Pool {
+pub(crate) struct Bucket {
     pub tx: Rc<Tx>,
     /// See [`Self::spend`].
     pub spent_ns: Cell<usize>,
@@ -29,7 +29,7 @@ pub(crate) struct Pool {
     last: RefCell<Option<Rc<Table>>>,
 }
 
-impl Pool {
+impl Bucket {
     pub(crate) fn new(tx: Rc<Tx>) -> Self {
         let (spent_ns, last) = Default::default();
         Self { tx, spent_ns, last }
@@ -82,7 +82,7 @@ impl Pool {
     }
 
     /// Frees the number of a table or a global index for reuse. All its records must have been deleted.
-    pub(crate) fn free_number(&self, number: Number) {
+    pub(crate) fn free_number(&self, number: TableNumber) {
         self.tx.delete(names::owner(number));
     }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use torc_txn::{Name, Range};
 
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number, Slot};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, Slot, TableNumber};
 use crate::storage::schema::{Scope, Table};
 
 /// What it takes to ask a group for its counts. It counts as work, so that a job on many tables can leave them out.
@@ -22,6 +22,12 @@ pub(crate) struct Counts(pub BTreeMap<Option<Scope>, Count>);
 pub(crate) struct Count {
     pub items: u64,
     pub bytes: u64,
+}
+
+/// One of the records whose sum a table's counts are.
+pub(crate) struct CountsRecord {
+    pub name: Name,
+    pub counts: Counts,
 }
 
 impl Counts {
@@ -54,7 +60,7 @@ impl Counts {
     }
 }
 
-impl Pool {
+impl Bucket {
     /// In a split pool this needs every group.
     pub(crate) async fn counts(&self, table: &Table) -> Counts {
         self.sum_counts(table.number, drop).await
@@ -65,8 +71,9 @@ impl Pool {
         self.sum_counts(table.number, |name| self.tx.delete(name)).await
     }
 
-    async fn sum_counts(&self, table: Number, visit: impl Fn(Name)) -> Counts {
-        let ((start, end), mut sum) = (names::bounds(&names::space(table, names::COUNTS)), Counts::default());
+    async fn sum_counts(&self, table: TableNumber, visit: impl Fn(Name)) -> Counts {
+        let Bounds { start, end } = names::bounds(&names::space(table, names::COUNTS));
+        let mut sum = Counts::default();
         let mut next = Some(start);
         while let Some(start) = next {
             let page = self.tx.scan(Range::forwards(start, end.clone(), 100)).await;
@@ -81,7 +88,7 @@ impl Pool {
     }
 
     /// The record to which a job adds that can reach the slot of this name.
-    pub(crate) async fn counts_near(&self, table: Number, name: &[u8]) -> (Name, Counts) {
+    pub(crate) async fn counts_near(&self, table: TableNumber, name: &[u8]) -> CountsRecord {
         let first = self.tx.slots().first;
         let name = names::counts(
             table,
@@ -92,7 +99,10 @@ impl Pool {
             },
         );
         let counts = self.tx.get(&name).await.and_then(|record| Counts::decode(&record));
-        (name, counts.unwrap_or_default())
+        CountsRecord {
+            name,
+            counts: counts.unwrap_or_default(),
+        }
     }
 
     pub(crate) fn put_counts(&self, name: Name, counts: &Counts) {

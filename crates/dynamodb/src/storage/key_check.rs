@@ -4,9 +4,15 @@ use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::storage::schema::{Index, KeyAttribute, Keys};
 use crate::value::{Item, Value};
 
+/// A key attribute whose value can't be a key.
+pub(crate) struct BadKey<'a> {
+    pub key: &'a KeyAttribute,
+    pub fault: KeyFault<'a>,
+}
+
 /// Why a value can't be a key.
 #[derive(Clone, Copy)]
-pub(crate) enum Fault<'a> {
+pub(crate) enum KeyFault<'a> {
     Type(&'a Value),
     Empty,
     /// With the attributes before it in its half of the key.
@@ -18,14 +24,11 @@ pub(crate) enum Fault<'a> {
 
 /// True if none of the item's values is unfit for a key of this index.
 pub(crate) fn fits(index: &Index, item: &Item) -> bool {
-    fault(&index.keys, |name| item.get(name)).is_none()
+    first_bad_key(&index.keys, |name| item.get(name)).is_none()
 }
 
 /// The first fault. A missing attribute is none.
-pub(crate) fn fault<'a>(
-    keys: &'a Keys,
-    value: impl Fn(&str) -> Option<&'a Value>,
-) -> Option<(&'a KeyAttribute, Fault<'a>)> {
+pub(crate) fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<BadKey<'a>> {
     for (half, bytes_max) in [
         (&keys.partition, PARTITION_KEY_BYTES_MAX),
         (&keys.sort, SORT_KEY_BYTES_MAX),
@@ -34,11 +37,20 @@ pub(crate) fn fault<'a>(
         for (key, value) in half.iter().filter_map(|key| Some((key, value(&key.name)?))) {
             bytes += value.size();
             if value.scalar() != Some(key.scalar) {
-                return Some((key, Fault::Type(value)));
+                return Some(BadKey {
+                    key,
+                    fault: KeyFault::Type(value),
+                });
             } else if value.size() == 0 {
-                return Some((key, Fault::Empty));
+                return Some(BadKey {
+                    key,
+                    fault: KeyFault::Empty,
+                });
             } else if bytes > bytes_max {
-                return Some((key, Fault::Length { bytes, bytes_max }));
+                return Some(BadKey {
+                    key,
+                    fault: KeyFault::Length { bytes, bytes_max },
+                });
             }
         }
     }

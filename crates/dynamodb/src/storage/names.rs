@@ -16,9 +16,9 @@ use crate::value::Value;
 
 /// Names the records of a table or a global index. It is used again once they are all deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Number(pub u16);
+pub(crate) struct TableNumber(pub u16);
 
-impl Number {
+impl TableNumber {
     /// No name may begin with 0xff.
     pub(crate) const OF_TABLES: Range<u16> = 2..0xff00;
 
@@ -30,7 +30,7 @@ impl Number {
 }
 
 /// What belongs to no table. Number 0 is the database's own, and so is the space `X` under this one.
-pub(crate) const POOL: Number = Number(1);
+pub(crate) const SYSTEM: TableNumber = TableNumber(1);
 
 /// Of a table: its items. Of a global index: its entries. A local index has its position, 0 to 4, for a space.
 pub(crate) const ITEMS: u8 = b'I';
@@ -45,13 +45,13 @@ const SETTINGS: u8 = b'M';
 /// Of the pool: the dates at which items expire.
 pub(crate) const EXPIRIES: u8 = b'D';
 /// Of the pool: how many numbers are in use, and its salt.
-const CENSUS: u8 = b'N';
+const ALLOCATOR: u8 = b'N';
 /// Of the pool: the table of each number that is taken.
 const OWNERS: u8 = b'O';
 /// Of the pool: what the sweep has yet to do.
-pub(crate) const CHORES: u8 = b'W';
+pub(crate) const TASKS: u8 = b'W';
 /// Of the pool: which groups have done their shares of that.
-pub(crate) const SHARES: u8 = b'Y';
+pub(crate) const COMPLETIONS: u8 = b'Y';
 /// Of the pool: each table's schema, by its name.
 pub(crate) const SCHEMAS: u8 = b'T';
 /// Of the pool: the replies to writes that may be sent again.
@@ -76,13 +76,13 @@ impl Hash {
         Self(hasher.finish128().as_bytes())
     }
 
-    pub(crate) fn place(self) -> Place {
-        Place(*self.0.first_chunk().expect("a hash is longer"))
+    pub(crate) fn hash_prefix(self) -> HashPrefix {
+        HashPrefix(*self.0.first_chunk().expect("a hash is longer"))
     }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place(pub [u8; 5]);
+pub(crate) struct HashPrefix(pub [u8; 5]);
 
 /// The top 14 bits of a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,40 +94,46 @@ impl Slot {
     }
 
     /// Its first place.
-    pub(crate) fn place(self) -> Place {
+    pub(crate) fn hash_prefix(self) -> HashPrefix {
         let [high, low] = (self.0 << 2).to_be_bytes();
-        Place([high, low, 0, 0, 0])
+        HashPrefix([high, low, 0, 0, 0])
     }
 }
 
+/// The names from `start` up to, but without, `end`.
+pub(crate) struct Bounds {
+    pub start: Name,
+    pub end: Name,
+}
+
 /// What all names of a space begin with.
-pub(crate) fn space(number: Number, space: u8) -> [u8; 3] {
+pub(crate) fn space(number: TableNumber, space: u8) -> [u8; 3] {
     let [high, low] = number.0.to_be_bytes();
     [high, low, space]
 }
 
-pub(crate) fn at(number: Number, of: u8, place: Place, rest: &[u8]) -> Name {
-    [&space(number, of)[..], &place.0, rest].concat().into()
+pub(crate) fn at(number: TableNumber, of: u8, hash_prefix: HashPrefix, rest: &[u8]) -> Name {
+    [&space(number, of)[..], &hash_prefix.0, rest].concat().into()
 }
 
 pub(crate) fn schema(table: &str) -> Name {
-    at(POOL, SCHEMAS, Place::default(), table.as_bytes())
+    at(SYSTEM, SCHEMAS, HashPrefix::default(), table.as_bytes())
 }
 
-pub(crate) fn counts(table: Number, slot: Slot) -> Name {
-    at(table, COUNTS, slot.place(), &[])
+pub(crate) fn counts(table: TableNumber, slot: Slot) -> Name {
+    at(table, COUNTS, slot.hash_prefix(), &[])
 }
 
-pub(crate) fn settings(table: Number) -> Name {
-    at(table, SETTINGS, Place::default(), &[])
+pub(crate) fn settings(table: TableNumber) -> Name {
+    at(table, SETTINGS, HashPrefix::default(), &[])
 }
 
-pub(crate) fn census() -> Name {
-    at(POOL, CENSUS, Place::default(), &[])
+pub(crate) fn allocator() -> Name {
+    at(SYSTEM, ALLOCATOR, HashPrefix::default(), &[])
 }
 
-pub(crate) fn owner(number: Number) -> Name {
-    at(POOL, OWNERS, Place::default(), &number.0.to_be_bytes())
+pub(crate) fn owner(number: TableNumber) -> Name {
+    at(SYSTEM, OWNERS, HashPrefix::default(), &number.0.to_be_bytes())
 }
 
 /// What follows the place.
@@ -141,7 +147,10 @@ pub(crate) fn after(name: &[u8]) -> Name {
 }
 
 /// The lowest name of a number or a space, and the first beyond it.
-pub(crate) fn bounds(prefix: &[u8]) -> (Name, Name) {
+pub(crate) fn bounds(prefix: &[u8]) -> Bounds {
     let start = [prefix, &[0; 8][prefix.len()..]].concat();
-    (start.into(), torc_txn::names::end_of(prefix))
+    Bounds {
+        start: start.into(),
+        end: torc_txn::names::end_of(prefix),
+    }
 }

@@ -13,17 +13,17 @@ use torc_txn::Name;
 
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
-use crate::storage::names::{self, Hash, Number};
+use crate::storage::names::{self, Hash, TableNumber};
 use crate::value::{Item, Scalar, Value};
 
 /// It is stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub name: String,
-    pub number: Number,
+    pub number: TableNumber,
     /// The number that it was created with, if it was restored since. The names of its entries derive from that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub first_number: Option<Number>,
+    pub first_number: Option<TableNumber>,
     /// Keys the hashes, so that no list of keys crowds one slot in every table. A later table of this name has the
     /// same, so a retry finds the record of its first attempt.
     pub salt: u64,
@@ -39,7 +39,7 @@ pub(crate) struct Table {
     #[serde(default)]
     pub is_protected: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stream: Option<Latest>,
+    pub stream: Option<LatestStream>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ pub(crate) struct Index {
 pub(crate) enum Scope {
     /// Its position among the table's local indexes.
     Local(u8),
-    Global(Number),
+    Global(TableNumber),
 }
 
 /// What an index holds beside its own keys and the table's.
@@ -110,7 +110,7 @@ impl Table {
         self.stream.as_ref()?.topic
     }
 
-    pub(crate) fn global_indexes(&self) -> impl Iterator<Item = (Number, &Index)> {
+    pub(crate) fn global_indexes(&self) -> impl Iterator<Item = (TableNumber, &Index)> {
         self.indexes.iter().filter_map(|index| match index.scope {
             Scope::Global(number) => Some((number, index)),
             Scope::Local(_) => None,
@@ -118,7 +118,7 @@ impl Table {
     }
 
     /// True for its own number, and for those of its global indexes.
-    pub(crate) fn uses(&self, number: Number) -> bool {
+    pub(crate) fn uses(&self, number: TableNumber) -> bool {
         self.number == number || self.global_indexes().any(|(own, _)| own == number)
     }
 
@@ -178,14 +178,14 @@ pub(crate) fn key_schema(keys: &Keys) -> Vec<Reply> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum View {
+pub(crate) enum StreamView {
     KeysOnly,
     NewImage,
     OldImage,
     NewAndOldImages,
 }
 
-impl View {
+impl StreamView {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::KeysOnly => "KEYS_ONLY",
@@ -198,14 +198,14 @@ impl View {
 
 /// What a table's schema has of its last stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Latest {
+pub(crate) struct LatestStream {
     pub label: String,
-    pub view: View,
+    pub view: StreamView,
     /// `None` once it is disabled.
     pub topic: Option<u64>,
 }
 
-impl Latest {
+impl LatestStream {
     /// Its members in a `TableDescription`.
     pub(crate) fn describe(&self, table_arn: &str) -> Reply {
         let enabled = (Reply::new().with("StreamEnabled", true)).with("StreamViewType", self.view.name());

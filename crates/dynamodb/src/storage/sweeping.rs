@@ -8,9 +8,9 @@ use torc_txn::{Name, Page, Range, Walk};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::table_names::is_table_name;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
-use crate::storage::names::{self, Number, Slot};
+use crate::storage::names::{self, Slot, TableNumber};
 use crate::storage::schema::Table;
 
 /// A turn ends once it has read this much. It writes little more.
@@ -23,31 +23,31 @@ pub(crate) const RETRY_MS: u64 = 500;
 pub(crate) const REPAIR_MS: u64 = 60_000;
 
 /// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
-pub(crate) async fn peek(pool: &Pool, name: &Name) -> Option<Bytes> {
+pub(crate) async fn peek(bucket: &Bucket, name: &Name) -> Option<Bytes> {
     let mut walk = Walk::new(name.clone(), names::after(name), 1);
-    walk.next(&pool.tx).await.map(|(_, record)| record)
+    walk.next(&bucket.tx).await.map(|(_, record)| record)
 }
 
 /// The table that a number belongs or belonged to, or a later one of its name. An error means damage.
-pub(crate) async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
-    let Some(owner) = peek(pool, &names::owner(number)).await else {
+pub(crate) async fn table_of(bucket: &Bucket, number: TableNumber) -> Result<Option<Rc<Table>>> {
+    let Some(owner) = peek(bucket, &names::owner(number)).await else {
         return Ok(None);
     };
     let name = str::from_utf8(&owner).ok().filter(|name| is_table_name(name));
     let name = name.ok_or_else(damaged)?;
-    let record = peek(pool, &names::schema(name)).await;
-    record.map(|record| pool.decode_schema(name, &record)).transpose()
+    let record = peek(bucket, &names::schema(name)).await;
+    record.map(|record| bucket.decode_schema(name, &record)).transpose()
 }
 
 /// Those in the group's first slot.
-pub(crate) async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
-    match peek(pool, &names::counts(table.number, Slot(pool.tx.slots().first))).await {
+pub(crate) async fn counts_of(bucket: &Bucket, table: &Table) -> Result<Counts> {
+    match peek(bucket, &names::counts(table.number, Slot(bucket.tx.slots().first))).await {
         Some(record) => Counts::decode(&record).ok_or_else(damaged),
         None => Ok(Counts::default()),
     }
 }
 
 /// One page, which may be short or empty before the range ends: the store skips only so many tombstones.
-pub(crate) async fn page(pool: &Pool, start: Name, end: Name, records_max: u32) -> Page {
-    pool.tx.scan(Range::forwards(start, end, records_max)).await
+pub(crate) async fn page(bucket: &Bucket, start: Name, end: Name, records_max: u32) -> Page {
+    bucket.tx.scan(Range::forwards(start, end, records_max)).await
 }

@@ -4,7 +4,7 @@
 use crate::limits::JOB_WORK_MAX;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::too_much_work;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::Table;
 use crate::value::{Item, StoredItem, item_weight};
 
@@ -15,7 +15,7 @@ pub(crate) const PASSED_BYTE_NS: usize = 4;
 /// Finding a name or comparing a value, beside its bytes.
 pub(crate) const VISIT_NS: usize = 16;
 
-impl Pool {
+impl Bucket {
     /// Counts work, and pauses if that is due.
     pub(crate) async fn spend(&self, ns: usize) {
         let before = self.work();

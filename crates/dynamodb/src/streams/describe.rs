@@ -5,16 +5,16 @@ use torc_txn::Walk;
 use torc_txn::feed::TOPIC_KEPT_MS;
 use torc_txn::names::end_of;
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Caller, Need, TableNames};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::{Reply, date};
-use crate::storage::bucket::Pool;
-use crate::storage::names;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds};
 use crate::storage::schema::key_schema;
 use crate::streams::shards::{self, Lineage};
-use crate::streams::stream::{Stream, StreamId};
+use crate::streams::stream::{KeptStream, Stream, StreamId};
 
 /// And as many shards.
 const PAGE_STREAMS_MAX: u8 = 100;
@@ -60,7 +60,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<DescribeStream> {
     Ok(describe)
 }
 
-impl Task for ListStreams {
+impl Command for ListStreams {
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -69,8 +69,8 @@ impl Task for ListStreams {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (mut start, mut end) = names::bounds(&names::space(names::POOL, names::STREAMS));
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let Bounds { mut start, mut end } = names::bounds(&names::space(names::SYSTEM, names::STREAMS));
         if let Some(table) = self.table.clone() {
             let label = String::new();
             start = StreamId { table, label }.name();
@@ -79,11 +79,11 @@ impl Task for ListStreams {
         let start = (self.after.as_ref()).map_or(start.clone(), |after| start.max(names::after(&after.name())));
         let (mut walk, mut streams) = (Walk::new(start, end, PAGE_STREAMS_MAX.into()), Vec::<Stream>::new());
         let mut last = None;
-        while let Some((_, record)) = walk.next(&pool.tx).await {
-            let Some((stream, _)) = Stream::if_kept(pool, &record).await? else {
+        while let Some((_, record)) = walk.next(&bucket.tx).await {
+            let Some(KeptStream { stream, .. }) = Stream::if_kept(bucket, &record).await? else {
                 continue;
             };
-            if !TableNames::are_covering(self.visible.as_deref(), &stream.id.table) {
+            if !TableNames::include(self.visible.as_deref(), &stream.id.table) {
                 continue;
             } else if streams.len() >= self.limit.into() {
                 last = streams.last().map(Stream::arn);
@@ -103,7 +103,7 @@ fn named(stream: &Stream) -> Reply {
         .with("TableName", &stream.id.table)
 }
 
-impl Task for DescribeStream {
+impl Command for DescribeStream {
     fn needs(&self) -> Vec<Need> {
         self.stream.need(Access::Describe)
     }
@@ -112,13 +112,13 @@ impl Task for DescribeStream {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (stream, floor) = Stream::find(pool, &self.stream).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let KeptStream { stream, floor } = Stream::find(bucket, &self.stream).await?;
         let (mut shards, mut last, mut is_cut) = (Vec::new(), None, false);
-        let forks = pool.tx.forks(None).await?;
+        let forks = bucket.tx.forks(None).await?;
         for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
             let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
-            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < pool.tx.moment().wall_ms);
+            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.moment().wall_ms);
             if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
             } else if shards.len() >= self.limit.into() {

@@ -5,16 +5,16 @@ use torc_txn::feed::Topic;
 
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Place};
-use crate::storage::schema::{Latest, Table, View};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, HashPrefix};
+use crate::storage::schema::{LatestStream, StreamView, Table};
 use crate::streams::messages;
-use crate::streams::stream::{Stream, StreamId};
+use crate::streams::stream::{KeptStream, Stream, StreamId};
 
 /// So many ended streams are looked at whenever another one ends.
 const FORGOTTEN_AT_ONCE: u32 = 8;
 
-impl View {
+impl StreamView {
     const ALL: [Self; 4] = [Self::KeysOnly, Self::NewImage, Self::OldImage, Self::NewAndOldImages];
 
     /// The view of the stream that a request enables.
@@ -30,18 +30,18 @@ impl View {
 }
 
 /// Gives a table a new stream. The caller stores the schema.
-pub(crate) async fn enable(pool: &Pool, table: &mut Table, view: View, region: &str) -> Result<()> {
+pub(crate) async fn enable(bucket: &Bucket, table: &mut Table, view: StreamView, region: &str) -> Result<()> {
     if table.stream_topic().is_some() {
         return Err(messages::already_enabled(&table.name));
-    } else if pool.tx.moment().lacks_feed {
+    } else if bucket.tx.moment().lacks_feed {
         return Err(messages::not_upgraded());
     }
     let id_at = |ms: u64| StreamId {
         table: table.name.clone(),
         label: label(ms),
     };
-    let mut created_ms = pool.tx.moment().wall_ms;
-    while pool.tx.get(&id_at(created_ms).name()).await.is_some() {
+    let mut created_ms = bucket.tx.moment().wall_ms;
+    while bucket.tx.get(&id_at(created_ms).name()).await.is_some() {
         created_ms += 1;
     }
     let stream = Stream {
@@ -49,19 +49,19 @@ pub(crate) async fn enable(pool: &Pool, table: &mut Table, view: View, region: &
         region: region.into(),
         keys: table.keys.clone(),
         view,
-        topic: pool.tx.new_topic().await?.0,
+        topic: bucket.tx.new_topic().await?.0,
         created_ms,
         ended: None,
         ended_ms: None,
     };
-    stream.store(pool);
+    stream.store(bucket);
     let (label, topic) = (stream.id.label, Some(stream.topic));
-    table.stream = Some(Latest { label, view, topic });
+    table.stream = Some(LatestStream { label, view, topic });
     Ok(())
 }
 
 /// Ends the table's stream, if it has one. The caller stores or deletes the schema.
-pub(crate) async fn disable(pool: &Pool, table: &mut Table) -> Result<()> {
+pub(crate) async fn disable(bucket: &Bucket, table: &mut Table) -> Result<()> {
     let Some((topic, latest)) = table
         .stream
         .as_mut()
@@ -71,45 +71,45 @@ pub(crate) async fn disable(pool: &Pool, table: &mut Table) -> Result<()> {
     };
     let (table, label) = (table.name.clone(), latest.label.clone());
     let id = StreamId { table, label };
-    pool.tx.close_topic(Topic(topic)).await?;
+    bucket.tx.close_topic(Topic(topic)).await?;
     // A damaged description must not keep a table from being deleted.
-    if let Ok((stream, _)) = Stream::find(pool, &id).await {
-        let (ended, ended_ms) = (Some(pool.tx.last_revision()), Some(pool.tx.moment().wall_ms));
+    if let Ok(KeptStream { stream, .. }) = Stream::find(bucket, &id).await {
+        let (ended, ended_ms) = (Some(bucket.tx.last_revision()), Some(bucket.tx.moment().wall_ms));
         Stream {
             ended,
             ended_ms,
             ..stream
         }
-        .store(pool);
+        .store(bucket);
     }
     let ended = names::at(
-        names::POOL,
+        names::SYSTEM,
         names::ENDED_STREAMS,
-        Place::default(),
+        HashPrefix::default(),
         &topic.to_be_bytes(),
     );
-    pool.tx.put(ended, id.name());
-    forget_old(pool).await
+    bucket.tx.put(ended, id.name());
+    forget_old(bucket).await
 }
 
-async fn forget_old(pool: &Pool) -> Result<()> {
-    let (start, end) = names::bounds(&names::space(names::POOL, names::ENDED_STREAMS));
+async fn forget_old(bucket: &Bucket) -> Result<()> {
+    let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::ENDED_STREAMS));
     let mut ended = Walk::new(start, end, FORGOTTEN_AT_ONCE);
     for _ in 0..FORGOTTEN_AT_ONCE {
-        let Some((name, stream)) = ended.next(&pool.tx).await else {
+        let Some((name, stream)) = ended.next(&bucket.tx).await else {
             break;
         };
         let topic = names::rest(&name).try_into().map_or(0, u64::from_be_bytes);
-        if !torc_txn::names::is_name(&stream) || !stream.starts_with(&names::space(names::POOL, names::STREAMS)) {
+        if !torc_txn::names::is_name(&stream) || !stream.starts_with(&names::space(names::SYSTEM, names::STREAMS)) {
             continue;
         }
-        let is_kept = match pool.tx.get(&stream).await {
-            Some(record) => Stream::if_kept(pool, &record).await.is_ok_and(|kept| kept.is_some()),
+        let is_kept = match bucket.tx.get(&stream).await {
+            Some(record) => Stream::if_kept(bucket, &record).await.is_ok_and(|kept| kept.is_some()),
             None => false,
         };
-        if !is_kept && pool.tx.topic(Topic(topic)).await?.is_none() {
-            pool.tx.delete(stream);
-            pool.tx.delete(name);
+        if !is_kept && bucket.tx.topic(Topic(topic)).await?.is_none() {
+            bucket.tx.delete(stream);
+            bucket.tx.delete(name);
         }
     }
     Ok(())

@@ -13,7 +13,7 @@ mod stream;
 pub(crate) use lifecycle::{disable, enable};
 pub(crate) use record::{Cause, append};
 
-use crate::command::{Compile, tasks};
+use crate::command::{Compile, commands};
 
 pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     ("ListStreams", |json, caller| {
@@ -28,7 +28,7 @@ pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
     ("GetRecords", |json, _| read::records(json).map(Request::Records)),
 ];
 
-tasks! {
+commands! {
     Request {
         List(describe::ListStreams),
         Describe(describe::DescribeStream),

@@ -5,16 +5,16 @@ use torc_txn::feed::{Position, Topic};
 use torc_txn::groups::Plan;
 use torc_txn::slots::SLOTS;
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::streams::iterator::{ShardIterator, VALID_MS};
 use crate::streams::shards::{self, Shard};
-use crate::streams::stream::{Stream, StreamId};
+use crate::streams::stream::{KeptStream, Stream, StreamId};
 use crate::streams::{messages, record};
 
 const RECORDS_MAX: u32 = 1_000;
@@ -69,7 +69,7 @@ pub(super) fn records(request: &Json<'_>) -> Result<GetRecords> {
 }
 
 /// A shard as its group has it.
-struct Open {
+struct OpenedShard {
     stream: Stream,
     shard: Shard,
     /// Its records up to this revision are gone.
@@ -80,16 +80,19 @@ struct Open {
     topic_floor: u64,
 }
 
-impl Open {
+impl OpenedShard {
     /// It must have all records after this revision.
-    async fn find(pool: &Pool, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
-        let (stream, topic_floor) = Stream::find(pool, id).await?;
+    async fn find(bucket: &Bucket, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
+        let KeptStream {
+            stream,
+            floor: topic_floor,
+        } = Stream::find(bucket, id).await?;
         let first = Shard::first_of(shard_id, &stream).ok_or_else(|| messages::no_shard(shard_id))?;
-        let mut of_group = shards::all(&stream, pool.tx.forks(Some(first)).await?).into_iter();
+        let mut of_group = shards::all(&stream, bucket.tx.forks(Some(first)).await?).into_iter();
         let found = of_group.find(|(shard, _)| shard.first == first && shard.id(&stream) == shard_id);
         let (shard, lineage) = found.ok_or_else(|| messages::no_shard(shard_id))?;
         let end = lineage.end.map(|fork| fork.revision);
-        let last = end.unwrap_or(pool.tx.last_revision());
+        let last = end.unwrap_or(bucket.tx.last_revision());
         let floor = topic_floor.max(shard.start).min(last);
         match after {
             Some(after) if after < shard.start || after > last => Err(messages::bad_sequence_number()),
@@ -106,22 +109,22 @@ impl Open {
 
     /// A reader that begins at the oldest record relies on getting all of the last 24 hours. It is refused only for as
     /// long as an iterator lasts, since libraries answer this error by beginning at the oldest record again.
-    async fn check_horizon(&self, pool: &Pool) -> Result<()> {
+    async fn check_trim_horizon(&self, bucket: &Bucket) -> Result<()> {
         let topic = Topic(self.stream.topic);
-        if self.floor > self.shard.start && pool.tx.has_dropped_records(topic, self.topic_floor, VALID_MS).await? {
+        if self.floor > self.shard.start && bucket.tx.has_dropped_records(topic, self.topic_floor, VALID_MS).await? {
             return Err(messages::dropped(&self.shard.sequence_number(self.floor)));
         }
         Ok(())
     }
 }
 
-async fn plan_shard(pool: &Pool, id: &StreamId, shard_id: &str, plan: &mut Plan) -> Option<()> {
-    let stream = serde_json::from_slice(&pool.tx.get(&id.name()).await?).ok()?;
+async fn plan_shard(bucket: &Bucket, id: &StreamId, shard_id: &str, plan: &mut Plan) -> Option<()> {
+    let stream = serde_json::from_slice(&bucket.tx.get(&id.name()).await?).ok()?;
     plan.touch(Shard::first_of(shard_id, &stream)?);
     Some(())
 }
 
-impl Task for GetShardIterator {
+impl Command for GetShardIterator {
     fn needs(&self) -> Vec<Need> {
         self.stream.need(Access::Read)
     }
@@ -130,24 +133,25 @@ impl Task for GetShardIterator {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        plan_shard(pool, &self.stream, &self.shard, plan).await
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        plan_shard(bucket, &self.stream, &self.shard, plan).await
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let after = if let Start::After(revision) = self.start {
             Some(revision)
         } else {
             None
         };
-        let Open { stream, shard, end, .. } = Open::find(pool, &self.stream, &self.shard, after).await?;
-        let after = after.or((self.start == Start::Latest).then(|| end.unwrap_or(pool.tx.last_revision())));
-        let iterator = ShardIterator::text(&stream, shard, after.unwrap_or(0), pool.tx.moment().wall_ms);
+        let OpenedShard { stream, shard, end, .. } =
+            OpenedShard::find(bucket, &self.stream, &self.shard, after).await?;
+        let after = after.or((self.start == Start::Latest).then(|| end.unwrap_or(bucket.tx.last_revision())));
+        let iterator = ShardIterator::text(&stream, shard, after.unwrap_or(0), bucket.tx.moment().wall_ms);
         Ok(Reply::new().with("ShardIterator", iterator))
     }
 }
 
-impl Task for GetRecords {
+impl Command for GetRecords {
     fn needs(&self) -> Vec<Need> {
         self.iterator.stream.need(Access::Read)
     }
@@ -156,19 +160,19 @@ impl Task for GetRecords {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
-        plan_shard(pool, &self.iterator.stream, &self.iterator.shard, plan).await
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        plan_shard(bucket, &self.iterator.stream, &self.iterator.shard, plan).await
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (iterator, now_ms) = (&self.iterator, pool.tx.moment().wall_ms);
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let (iterator, now_ms) = (&self.iterator, bucket.tx.moment().wall_ms);
         iterator.check_age(now_ms)?;
         let after = Some(iterator.after).filter(|after| *after > 0);
-        let open = Open::find(pool, &iterator.stream, &iterator.shard, after).await?;
+        let open = OpenedShard::find(bucket, &iterator.stream, &iterator.shard, after).await?;
         if after.is_none() {
-            open.check_horizon(pool).await?;
+            open.check_trim_horizon(bucket).await?;
         }
-        let Open {
+        let OpenedShard {
             stream,
             shard,
             floor,
@@ -176,7 +180,7 @@ impl Task for GetRecords {
             ..
         } = open;
         let from = Position::after(after.unwrap_or(floor));
-        let page = pool.tx.records(Topic(stream.topic), from, self.limit).await?;
+        let page = bucket.tx.records(Topic(stream.topic), from, self.limit).await?;
         let own = (page.records.iter()).take_while(|record| end.is_none_or(|end| record.position.revision <= end));
         let records = own.map(|record| record::describe(record, &stream, shard));
         let records: Vec<Reply> = records.collect::<Option<_>>().ok_or_else(damaged)?;

@@ -10,9 +10,9 @@ use torc_txn::feed::{Record, Topic};
 
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names::Slot;
-use crate::storage::schema::{Table, View};
+use crate::storage::schema::{StreamView, Table};
 use crate::streams::shards::Shard;
 use crate::streams::stream::Stream;
 use crate::value::{Item, StoredItem};
@@ -30,10 +30,12 @@ pub(crate) enum Cause {
 
 /// Tells the table's stream, if it has one, that an item has changed. `attributes` are the old or the new ones.
 pub(crate) async fn append(
-    pool: &Pool,
+    bucket: &Bucket,
     table: &Table,
-    (name, attributes): (&Name, &Item),
-    [old, new]: [Option<&StoredItem>; 2],
+    name: &Name,
+    attributes: &Item,
+    old: Option<&StoredItem>,
+    new: Option<&StoredItem>,
     cause: Cause,
 ) {
     let Some((topic, latest)) = table.stream_topic().zip(table.stream.as_ref()) else {
@@ -46,12 +48,12 @@ pub(crate) async fn append(
         (_, None, Cause::Expiry) => EXPIRE,
     }];
     let keys = StoredItem::part_of(attributes, |name| table.keys.has(name));
-    let old = old.filter(|_| matches!(latest.view, View::OldImage | View::NewAndOldImages));
-    let new = new.filter(|_| matches!(latest.view, View::NewImage | View::NewAndOldImages));
+    let old = old.filter(|_| matches!(latest.view, StreamView::OldImage | StreamView::NewAndOldImages));
+    let new = new.filter(|_| matches!(latest.view, StreamView::NewImage | StreamView::NewAndOldImages));
     for item in [Some(&keys), old, new] {
         put_bytes(&mut payload, item.map_or(&[], |item| &item.0));
     }
-    pool.tx.append(Topic(topic), Slot::of(name).0, &payload).await;
+    bucket.tx.append(Topic(topic), Slot::of(name).0, &payload).await;
 }
 
 /// The API's `Record`; `None` if it is damaged.

@@ -13,9 +13,9 @@ use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::table_names::is_table_name;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Place};
-use crate::storage::schema::{Keys, View};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, HashPrefix};
+use crate::storage::schema::{Keys, StreamView};
 use crate::streams::messages;
 use crate::validation::arn;
 
@@ -25,7 +25,7 @@ pub(super) struct Stream {
     pub id: StreamId,
     pub region: String,
     pub keys: Keys,
-    pub view: View,
+    pub view: StreamView,
     /// The revision at which it began.
     pub topic: u64,
     pub created_ms: u64,
@@ -33,6 +33,13 @@ pub(super) struct Stream {
     pub ended: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
+}
+
+/// A stream that can still be read.
+pub(super) struct KeptStream {
+    pub stream: Stream,
+    /// Its records up to this revision have been trimmed.
+    pub floor: u64,
 }
 
 /// What counts of a stream's ARN.
@@ -55,9 +62,9 @@ impl StreamId {
         let rest = [self.table.as_bytes(), &[0], self.label.as_bytes()].concat();
         // A faulty peer may send any text.
         names::at(
-            names::POOL,
+            names::SYSTEM,
             names::STREAMS,
-            Place::default(),
+            HashPrefix::default(),
             &rest[..rest.len().min(512)],
         )
     }
@@ -70,29 +77,30 @@ impl StreamId {
 
 impl Stream {
     /// With the revision up to which its records are gone.
-    pub(super) async fn find(pool: &Pool, id: &StreamId) -> Result<(Self, u64)> {
-        let found = match pool.tx.get(&id.name()).await {
-            Some(record) => Self::if_kept(pool, &record).await?,
+    pub(super) async fn find(bucket: &Bucket, id: &StreamId) -> Result<KeptStream> {
+        let found = match bucket.tx.get(&id.name()).await {
+            Some(record) => Self::if_kept(bucket, &record).await?,
             None => None,
         };
         found.ok_or_else(|| messages::no_stream(&id.table, &id.label))
     }
 
-    pub(super) async fn if_kept(pool: &Pool, record: &[u8]) -> Result<Option<(Self, u64)>> {
+    pub(super) async fn if_kept(bucket: &Bucket, record: &[u8]) -> Result<Option<KeptStream>> {
         let stream: Self = serde_json::from_slice(record).map_err(|_| damaged())?;
-        let topic = pool.tx.topic(Topic(stream.topic)).await?;
+        let topic = bucket.tx.topic(Topic(stream.topic)).await?;
         // A group opens the topic with its first record.
-        let is_young = |ended_ms: u64| pool.tx.moment().wall_ms < ended_ms.saturating_add(TOPIC_KEPT_MS);
-        let may_be_elsewhere = pool.tx.is_split() && (stream.ended.is_none() || stream.ended_ms.is_some_and(is_young));
+        let is_young = |ended_ms: u64| bucket.tx.moment().wall_ms < ended_ms.saturating_add(TOPIC_KEPT_MS);
+        let may_be_elsewhere =
+            bucket.tx.is_split() && (stream.ended.is_none() || stream.ended_ms.is_some_and(is_young));
         let floor = topic
             .map(|topic| topic.floor)
             .or(may_be_elsewhere.then_some(stream.topic));
-        Ok(floor.map(|floor| (stream, floor)))
+        Ok(floor.map(|floor| KeptStream { stream, floor }))
     }
 
-    pub(super) fn store(&self, pool: &Pool) {
+    pub(super) fn store(&self, bucket: &Bucket) {
         let record = serde_json::to_vec(self).expect("it has no maps");
-        pool.tx.put(self.id.name(), record.into());
+        bucket.tx.put(self.id.name(), record.into());
     }
 
     pub(super) fn arn(&self) -> String {

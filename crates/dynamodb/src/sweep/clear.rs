@@ -4,29 +4,29 @@ use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::STAMP;
 
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, TableNumber};
 use crate::storage::sweeping::{TURN_BYTES, page};
-use crate::sweep::tasks::{Outcome, Progress};
+use crate::sweep::tasks::{StepOutcome, TaskProgress};
 use crate::ttl;
 use crate::value::StoredItem;
 
-pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) -> Outcome {
-    let (start, end) = names::bounds(&number.0.to_be_bytes());
+pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &TaskProgress) -> StepOutcome {
+    let Bounds { start, end } = names::bounds(&number.0.to_be_bytes());
     let start = start.max(Name::copy_from_slice(&progress.from));
-    let page = page(pool, start, end.min(STAMP), PAGE_RECORDS_MAX).await;
+    let page = page(bucket, start, end.min(STAMP), PAGE_RECORDS_MAX).await;
     let (items, mut bytes) = (names::space(number, names::ITEMS), 0);
     for (name, record) in page.records {
         if bytes >= TURN_BYTES {
-            return Outcome::More(name);
+            return StepOutcome::More(name);
         }
         bytes += name.len() + record.len();
         // The expiry record of a damaged item stays until it is due, and then finds no item.
         if !progress.ttl_attributes.is_empty() && name.starts_with(&items) {
-            let item = pool.decode(&StoredItem(record)).await.unwrap_or_default();
-            ttl::forget(pool, &progress.ttl_attributes, &name, &item);
+            let item = bucket.decode(&StoredItem(record)).await.unwrap_or_default();
+            ttl::forget(bucket, &progress.ttl_attributes, &name, &item);
         }
-        pool.tx.delete(name);
+        bucket.tx.delete(name);
     }
-    page.next.map_or(Outcome::Done, Outcome::More)
+    page.next.map_or(StepOutcome::Done, StepOutcome::More)
 }

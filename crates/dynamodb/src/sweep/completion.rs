@@ -9,30 +9,30 @@ use serde::{Deserialize, Serialize};
 use torc_txn::groups::Plan;
 use torc_txn::slots::{SLOTS, SlotRange};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names;
-use crate::sweep::tasks::{Chore, Progress};
+use crate::sweep::tasks::{BackgroundTask, TaskProgress};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(super) chore: Chore,
+pub(crate) struct CompletionReport {
+    pub(super) task: BackgroundTask,
     pub(super) id: Option<u64>,
     pub(super) slots: SlotRange,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Shares {
+struct Completion {
     id: Option<u64>,
     /// In order, and none touches another.
     done: Vec<SlotRange>,
 }
 
-impl Shares {
+impl Completion {
     fn add(&mut self, mut new: SlotRange) {
         for old in self
             .done
@@ -45,7 +45,7 @@ impl Shares {
     }
 }
 
-impl Task for Report {
+impl Command for CompletionReport {
     /// No client can ask for it.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
@@ -55,27 +55,31 @@ impl Task for Report {
         Mode::Write
     }
 
-    async fn plan(&self, _: &Pool, plan: &mut Plan) -> Option<()> {
-        plan.read(self.chore.name_in(names::SHARES));
+    async fn plan(&self, _: &Bucket, plan: &mut Plan) -> Option<()> {
+        plan.read(self.task.name_in(names::COMPLETIONS));
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let progress = pool.tx.get(&self.chore.name()).await;
-        let progress = progress.and_then(|record| serde_json::from_slice::<Progress>(&record).ok());
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let progress = bucket.tx.get(&self.task.name()).await;
+        let progress = progress.and_then(|record| serde_json::from_slice::<TaskProgress>(&record).ok());
         if progress.is_none_or(|progress| progress.id != self.id) || !self.slots.is_sound() {
             return Ok(Reply::new());
         }
-        let name = self.chore.name_in(names::SHARES);
-        let shares = (pool.tx.get(&name).await).and_then(|record| serde_json::from_slice::<Shares>(&record).ok());
-        let mut shares = shares.filter(|shares| shares.id == self.id).unwrap_or_default();
-        shares.id = self.id;
-        shares.add(self.slots);
-        if shares.done[0].len() == SLOTS || active(Mutant::FirstShareEndsChore) {
-            self.chore.end(pool).await?;
+        let name = self.task.name_in(names::COMPLETIONS);
+        let completion =
+            (bucket.tx.get(&name).await).and_then(|record| serde_json::from_slice::<Completion>(&record).ok());
+        let mut completion = completion
+            .filter(|completion| completion.id == self.id)
+            .unwrap_or_default();
+        completion.id = self.id;
+        completion.add(self.slots);
+        if completion.done[0].len() == SLOTS || active(Mutant::FirstShareEndsChore) {
+            self.task.end(bucket).await?;
         } else {
-            pool.tx
-                .put(name, serde_json::to_vec(&shares).expect("it has no maps").into());
+            bucket
+                .tx
+                .put(name, serde_json::to_vec(&completion).expect("it has no maps").into());
         }
         Ok(Reply::new())
     }
@@ -87,12 +91,12 @@ mod tests {
 
     #[test]
     fn ranges_that_touch_or_overlap_become_one() {
-        let (mut shares, range) = (Shares::default(), |first, end| SlotRange { first, end });
+        let (mut completion, range) = (Completion::default(), |first, end| SlotRange { first, end });
         [range(10, 20), range(30, 40), range(0, 5), range(30, 35)]
             .into_iter()
-            .for_each(|new| shares.add(new));
-        assert_eq!(shares.done, [range(0, 5), range(10, 20), range(30, 40)]);
-        shares.add(range(20, 30));
-        assert_eq!(shares.done, [range(0, 5), range(10, 40)]);
+            .for_each(|new| completion.add(new));
+        assert_eq!(completion.done, [range(0, 5), range(10, 20), range(30, 40)]);
+        completion.add(range(20, 30));
+        assert_eq!(completion.done, [range(0, 5), range(10, 40)]);
     }
 }

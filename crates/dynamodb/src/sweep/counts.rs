@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_txn::Name;
 
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
-use crate::storage::names::{self, Number, Slot};
+use crate::storage::names::{self, Slot, TableNumber};
 use crate::storage::sweeping::{TURN_ITEMS, peek, table_of};
 
 /// More are left where they are.
@@ -24,10 +24,10 @@ struct Written {
     sum: u64,
 }
 
-pub(super) fn on_record(pool: &Pool, name: &Name, record: Option<&Bytes>) {
-    let (written, is_split) = (pool.tx.memo::<RefCell<Written>>(), pool.tx.is_split());
+pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
+    let (written, is_split) = (bucket.tx.memo::<RefCell<Written>>(), bucket.tx.is_split());
     let records = &mut written.borrow_mut().records;
-    let is_stray = record.is_some() && Slot::of(name).0 != pool.tx.slots().first;
+    let is_stray = record.is_some() && Slot::of(name).0 != bucket.tx.slots().first;
     if records.len() < WRITTEN_MAX && (is_stray || !is_split) {
         // An adopted record may share the memory of a whole job.
         let record = record.filter(|_| !is_split).cloned();
@@ -43,9 +43,9 @@ pub(super) fn on_record(pool: &Pool, name: &Name, record: Option<&Bytes>) {
 }
 
 /// True if more is due at once.
-pub(super) async fn turn(pool: &Pool) -> bool {
-    let written = pool.tx.memo::<RefCell<Written>>();
-    if !pool.tx.is_split() {
+pub(super) async fn turn(bucket: &Bucket) -> bool {
+    let written = bucket.tx.memo::<RefCell<Written>>();
+    if !bucket.tx.is_split() {
         let Written { records, bytes, sum } = &mut *written.borrow_mut();
         for (name, record) in std::mem::take(records) {
             let counts = record.and_then(|record| Counts::decode(&record));
@@ -61,33 +61,33 @@ pub(super) async fn turn(pool: &Pool) -> bool {
             };
             *sum = sum.wrapping_add(new.unwrap_or(0)).wrapping_sub(old.unwrap_or(0));
         }
-        pool.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
+        bucket.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
         return false;
     }
     for _ in 0..TURN_ITEMS {
         let Some((name, _)) = written.borrow_mut().records.pop_first() else {
             return false;
         };
-        gather(pool, name).await;
+        gather(bucket, name).await;
     }
     true
 }
 
 /// A record that is locked will be written again, or can stay.
-async fn gather(pool: &Pool, name: Name) -> Option<()> {
-    let number = Number::of(&name)?;
-    let first = names::counts(number, Slot(pool.tx.slots().first));
-    (name != first && pool.tx.may_clean(&name) && pool.tx.may_clean(&first)).then_some(())?;
+async fn gather(bucket: &Bucket, name: Name) -> Option<()> {
+    let number = TableNumber::of(&name)?;
+    let first = names::counts(number, Slot(bucket.tx.slots().first));
+    (name != first && bucket.tx.may_clean(&name) && bucket.tx.may_clean(&first)).then_some(())?;
     // The records of a dropped table are being deleted in the order of their names.
-    table_of(pool, number)
+    table_of(bucket, number)
         .await
         .ok()?
         .filter(|table| table.number == number)?;
-    let mut counts = Counts::decode(&peek(pool, &name).await?)?;
-    if let Some(record) = peek(pool, &first).await {
+    let mut counts = Counts::decode(&peek(bucket, &name).await?)?;
+    if let Some(record) = peek(bucket, &first).await {
         counts.add(Counts::decode(&record)?);
     }
-    pool.put_counts(first, &counts);
-    pool.tx.delete(name);
+    bucket.put_counts(first, &counts);
+    bucket.tx.delete(name);
     Some(())
 }

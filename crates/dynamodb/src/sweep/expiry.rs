@@ -9,27 +9,27 @@ use torc_txn::{Name, TimeIndex};
 
 use crate::items::write::delete;
 use crate::protocol::error::Result;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{Number, Slot};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{Slot, TableNumber};
 use crate::storage::schema::Table;
 use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
-use crate::ttl;
-use crate::ttl::schedule::{PAGE_RECORDS, Position, Schedule, search};
+use crate::ttl::schedule::{ExpiryCursor, ExpirySchedule, PAGE_RECORDS, search};
+use crate::ttl::{self, Expiry};
 use crate::value::StoredItem;
 
 /// As at AWS, a date that is more than five years old is taken for a mistake, and the item stays.
 const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
 
 /// True if more is due at once.
-pub(super) async fn turn(pool: &Pool) -> bool {
-    let (schedule, moment) = (pool.tx.memo::<RefCell<Schedule>>(), pool.tx.moment());
+pub(super) async fn turn(bucket: &Bucket) -> bool {
+    let (schedule, moment) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.moment());
     schedule.borrow_mut().recover(moment.time_ms);
-    let is_searching = search(pool, &schedule).await;
+    let is_searching = search(bucket, &schedule).await;
     if moment.is_wall_unsound {
         return is_searching;
     }
     let mut turn = Turn {
-        pool,
+        bucket,
         schedule: &schedule,
         now: moment.wall_ms / 1_000,
         records_left: TURN_ITEMS + std::mem::take(&mut schedule.borrow_mut().added),
@@ -42,7 +42,7 @@ pub(super) async fn turn(pool: &Pool) -> bool {
             break;
         };
         let next = turn.expire_slot(slot, from).await;
-        pool.tx.settle();
+        bucket.tx.settle();
         let mut schedule = schedule.borrow_mut();
         schedule.visiting = None;
         if let Some(next) = next {
@@ -52,20 +52,20 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     let swept = u64::from(records_max - turn.records_left);
     let lag_ms = schedule.borrow_mut().lag_ms(&moment);
     match lag_ms {
-        Some(lag_ms) => pool.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
-        None => pool.tx.note_swept(TimeIndex::OfLanguage, swept, None),
+        Some(lag_ms) => bucket.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
+        None => bucket.tx.note_swept(TimeIndex::OfLanguage, swept, None),
     }
     is_searching || schedule.borrow().is_due(turn.now)
 }
 
 struct Turn<'a> {
-    pool: &'a Pool,
-    schedule: &'a RefCell<Schedule>,
+    bucket: &'a Bucket,
+    schedule: &'a RefCell<ExpirySchedule>,
     /// Seconds since 1970.
     now: u64,
     records_left: u32,
     bytes: usize,
-    tables: BTreeMap<Number, Result<Option<Rc<Table>>>>,
+    tables: BTreeMap<TableNumber, Result<Option<Rc<Table>>>>,
 }
 
 impl Turn<'_> {
@@ -74,72 +74,73 @@ impl Turn<'_> {
     }
 
     /// Works on one page, and answers where the slot goes on.
-    async fn expire_slot(&mut self, slot: Slot, (second, item): Position) -> Option<Position> {
+    async fn expire_slot(&mut self, slot: Slot, ExpiryCursor { second, item }: ExpiryCursor) -> Option<ExpiryCursor> {
         let start = ttl::record_name(slot, second, &item);
-        if !self.pool.tx.may_clean(&start) {
-            if self.pool.tx.slots().contains(slot.0) {
-                let until_ms = self.pool.tx.moment().time_ms + RETRY_MS;
-                self.schedule.borrow_mut().put_off(slot, second, until_ms);
+        if !self.bucket.tx.may_clean(&start) {
+            if self.bucket.tx.slots().contains(slot.0) {
+                let until_ms = self.bucket.tx.moment().time_ms + RETRY_MS;
+                self.schedule.borrow_mut().postpone(slot, second, until_ms);
             }
             return None;
         }
-        let page = page(self.pool, start, ttl::slot_end(slot), PAGE_RECORDS).await;
+        let page = page(self.bucket, start, ttl::slot_end(slot), PAGE_RECORDS).await;
         let records_left = self.records_left;
         let mut next = page.next;
         for (name, _) in page.records {
-            let (second, item) = ttl::split(&name).unwrap_or_default();
+            let Expiry { second, item } = ttl::split(&name).unwrap_or_default();
             if second > self.now || self.is_over() {
                 next = Some(name);
                 break;
             }
             self.records_left -= 1;
             if self.expire(second, &name.slice_ref(item)).await.is_ok() {
-                self.pool.tx.delete(name);
+                self.bucket.tx.delete(name);
             } else {
-                let until_ms = self.pool.tx.moment().time_ms + REPAIR_MS;
-                self.schedule.borrow_mut().put_off(slot, second, until_ms);
+                let until_ms = self.bucket.tx.moment().time_ms + REPAIR_MS;
+                self.schedule.borrow_mut().postpone(slot, second, until_ms);
             }
         }
         // A page without work costs a read too.
         self.records_left = self.records_left.min(records_left - 1);
         let next = next?;
-        let (second, item) = ttl::split(&next)?;
+        let Expiry { second, item } = ttl::split(&next)?;
         // Names can be long, so only a slot that is in the middle of a second keeps one.
         let item = if second <= self.now { item } else { &[] };
-        Some((second, Name::copy_from_slice(item)))
+        let item = Name::copy_from_slice(item);
+        Some(ExpiryCursor { second, item })
     }
 
     /// Deletes the item, if it does expire in this second. An error means damage, and has changed nothing.
     async fn expire(&mut self, second: u64, name: &Name) -> Result<()> {
-        let Some(number) = Number::of(name).filter(|_| self.now - second <= AGE_SECONDS_MAX) else {
+        let Some(number) = TableNumber::of(name).filter(|_| self.now - second <= AGE_SECONDS_MAX) else {
             return Ok(());
         };
         let Some(table) = self.table(number).await? else {
             return Ok(());
         };
-        let (Some(attribute), Some(record)) = (&table.ttl, peek(self.pool, name).await) else {
+        let (Some(attribute), Some(record)) = (&table.ttl, peek(self.bucket, name).await) else {
             return Ok(());
         };
         // Each entry of an index has a name of up to two kilobytes to delete.
         self.bytes += record.len() + (2 + table.indexes.len()) * record.len().min(2 << 10);
         let stored = StoredItem(record);
-        let item = self.pool.decode(&stored).await?;
+        let item = self.bucket.decode(&stored).await?;
         if ttl::second_of(&item, attribute) != Some(second) {
             return Ok(());
         }
-        let deletion = delete(self.pool, &table, name, &stored, &item);
-        self.pool.tx.operation(deletion).await
+        let deletion = delete(self.bucket, &table, name, &stored, &item);
+        self.bucket.tx.operation(deletion).await
     }
 
-    async fn table(&mut self, number: Number) -> Result<Option<Rc<Table>>> {
+    async fn table(&mut self, number: TableNumber) -> Result<Option<Rc<Table>>> {
         if let Some(known) = self.tables.get(&number) {
             return known.clone();
         }
-        let mut found = table_of(self.pool, number).await;
+        let mut found = table_of(self.bucket, number).await;
         found = found.map(|table| table.filter(|table| table.number == number));
         // A deletion gets the counts, which would abort the piece for each item if they are damaged.
         if let Ok(Some(table)) = &found {
-            found = counts_of(self.pool, table).await.and(found);
+            found = counts_of(self.bucket, table).await.and(found);
         }
         self.tables.insert(number, found.clone());
         found

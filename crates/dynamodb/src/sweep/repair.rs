@@ -9,71 +9,72 @@ use torc_txn::{Name, Walk};
 use crate::indexes::entries::entry;
 use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number, POOL, Place};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, HashPrefix, SYSTEM, TableNumber};
 use crate::storage::schema::Table;
 use crate::storage::sweeping::{page, peek, table_of};
-use crate::sweep::tasks::{Outcome, Progress};
-use crate::sweep::{backfill, clear};
+use crate::sweep::backfill::{self, ItemPage};
+use crate::sweep::clear;
+use crate::sweep::tasks::{StepOutcome, TaskProgress};
 use crate::ttl;
 
-pub(super) async fn page_of(pool: &Pool, from: &[u8], skips_damage: bool) -> Outcome {
-    let start = names::bounds(&names::space(POOL, names::SHARES)).0;
-    let first = page(pool, start.max(Name::copy_from_slice(from)), STAMP, 1).await;
+pub(super) async fn page_of(bucket: &Bucket, from: &[u8], skips_damage: bool) -> StepOutcome {
+    let start = names::bounds(&names::space(SYSTEM, names::COMPLETIONS)).start;
+    let first = page(bucket, start.max(Name::copy_from_slice(from)), STAMP, 1).await;
     let Some((name, _)) = first.records.first() else {
-        return first.next.map_or(Outcome::Done, Outcome::More);
+        return first.next.map_or(StepOutcome::Done, StepOutcome::More);
     };
-    let Some(number) = Number::of(name) else {
-        return of_pool(pool, name).await;
+    let Some(number) = TableNumber::of(name) else {
+        return of_system(bucket, name).await;
     };
-    match of_number(pool, number, name, skips_damage).await {
-        Outcome::Done => Outcome::More(names::bounds(&number.0.to_be_bytes()).1),
+    match of_number(bucket, number, name, skips_damage).await {
+        StepOutcome::Done => StepOutcome::More(names::bounds(&number.0.to_be_bytes()).end),
         outcome => outcome,
     }
 }
 
-async fn of_pool(pool: &Pool, name: &Name) -> Outcome {
+async fn of_system(bucket: &Bucket, name: &Name) -> StepOutcome {
     let rest = names::rest(name);
-    if name[2] == names::SHARES {
-        let chore = names::at(POOL, names::CHORES, Place::default(), rest);
-        if peek(pool, &chore).await.is_none() {
-            pool.tx.delete(name.clone());
+    if name[2] == names::COMPLETIONS {
+        let task = names::at(SYSTEM, names::TASKS, HashPrefix::default(), rest);
+        if peek(bucket, &task).await.is_none() {
+            bucket.tx.delete(name.clone());
         }
     } else if let (names::ENDED_STREAMS, Ok(topic)) = (name[2], rest.try_into()) {
         // A topic whose record is damaged stays open.
-        _ = pool.tx.close_topic(Topic(u64::from_be_bytes(topic))).await;
+        _ = bucket.tx.close_topic(Topic(u64::from_be_bytes(topic))).await;
     }
-    Outcome::More(names::after(name))
+    StepOutcome::More(names::after(name))
 }
 
-async fn of_number(pool: &Pool, number: Number, from: &Name, skips_damage: bool) -> Outcome {
-    if peek(pool, &names::owner(number)).await.is_none() && !active(Mutant::RepairKeepsOrphans) {
-        if may_be_used(pool, number).await {
-            return Outcome::Done;
+async fn of_number(bucket: &Bucket, number: TableNumber, from: &Name, skips_damage: bool) -> StepOutcome {
+    if peek(bucket, &names::owner(number)).await.is_none() && !active(Mutant::RepairKeepsOrphans) {
+        if may_be_used(bucket, number).await {
+            return StepOutcome::Done;
         }
-        let progress = Progress {
+        let progress = TaskProgress {
             from: from.to_vec(),
-            ..Progress::default()
+            ..TaskProgress::default()
         };
-        return clear::page_of(pool, number, &progress).await;
+        return clear::page_of(bucket, number, &progress).await;
     }
-    match table_of(pool, number).await {
-        Ok(Some(table)) if table.number == number => items(pool, &table, from, skips_damage).await,
+    match table_of(bucket, number).await {
+        Ok(Some(table)) if table.number == number => items(bucket, &table, from, skips_damage).await,
         Ok(Some(table)) if table.global_indexes().any(|(own, _)| own == number) => {
-            entries(pool, &table, number, from, skips_damage).await
+            entries(bucket, &table, number, from, skips_damage).await
         }
-        Err(_) if !skips_damage => Outcome::Damaged(None),
+        Err(_) if !skips_damage => StepOutcome::Damaged(None),
         // The number is being cleared, or staged by a restore.
-        Ok(_) | Err(_) => Outcome::Done,
+        Ok(_) | Err(_) => StepOutcome::Done,
     }
 }
 
 /// A table serves without its owner record, which damage may have taken. A damaged schema may use any number.
-async fn may_be_used(pool: &Pool, number: Number) -> bool {
-    let (start, end) = names::bounds(&names::space(POOL, names::SCHEMAS));
+async fn may_be_used(bucket: &Bucket, number: TableNumber) -> bool {
+    let Bounds { start, end } = names::bounds(&names::space(SYSTEM, names::SCHEMAS));
     let mut schemas = Walk::new(start, end, 100);
-    while let Some((name, record)) = schemas.next(&pool.tx).await {
-        let table = pool.decode_schema(&String::from_utf8_lossy(names::rest(&name)), &record);
+    while let Some((name, record)) = schemas.next(&bucket.tx).await {
+        let table = bucket.decode_schema(&String::from_utf8_lossy(names::rest(&name)), &record);
         if table.ok().is_none_or(|table| table.uses(number)) {
             return true;
         }
@@ -81,35 +82,38 @@ async fn may_be_used(pool: &Pool, number: Number) -> bool {
     false
 }
 
-async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> Outcome {
+async fn items(bucket: &Bucket, table: &Table, from: &[u8], skips_damage: bool) -> StepOutcome {
     if table.ttl.is_none() && table.global_indexes().next().is_none() {
-        return Outcome::Done;
+        return StepOutcome::Done;
     } else if table
         .global_indexes()
-        .any(|(number, _)| backfill::must_wait(pool, number))
+        .any(|(number, _)| backfill::must_wait(bucket, number))
     {
-        return Outcome::Waits;
+        return StepOutcome::Waits;
     }
-    let (items, outcome) = backfill::items(pool, table.number, from, skips_damage).await;
+    let ItemPage { items, outcome } = backfill::items(bucket, table.number, from, skips_damage).await;
     for (name, item) in &items {
-        ttl::remember(pool, table, name, item);
+        ttl::remember(bucket, table, name, item);
         for (_, index) in table.global_indexes().filter(|_| !active(Mutant::RepairAddsNoEntries)) {
-            if let Some((entry_name, entry)) = entry(pool, table, index, item, name).await {
-                queues::set_or_queue(pool, table, name, (entry_name, Some(entry)), names::BACKFILL_QUEUE).await;
+            if let Some(entry) = entry(bucket, table, index, item, name).await {
+                queues::set_or_queue(bucket, table, name, entry.name, Some(entry.item), names::BACKFILL_QUEUE).await;
             }
         }
     }
     outcome
 }
 
-async fn entries(pool: &Pool, table: &Table, index: Number, from: &[u8], skips_damage: bool) -> Outcome {
-    if backfill::must_wait(pool, index) {
-        return Outcome::Waits;
+async fn entries(bucket: &Bucket, table: &Table, index: TableNumber, from: &[u8], skips_damage: bool) -> StepOutcome {
+    if backfill::must_wait(bucket, index) {
+        return StepOutcome::Waits;
     }
-    let (entries, outcome) = backfill::items(pool, index, from, skips_damage).await;
+    let ItemPage {
+        items: entries,
+        outcome,
+    } = backfill::items(bucket, index, from, skips_damage).await;
     for (name, entry) in entries.iter().filter(|_| !active(Mutant::RepairKeepsOldEntries)) {
         if let Some(item_name) = table.item_name(entry) {
-            queues::queue_at_entry(pool, &item_name, name);
+            queues::queue_at_entry(bucket, &item_name, name);
         }
     }
     outcome

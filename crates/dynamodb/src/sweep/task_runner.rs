@@ -7,43 +7,43 @@ use torc_txn::limits::PAGE_RECORDS_MAX;
 
 use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
-use crate::storage::bucket::Pool;
-use crate::storage::names;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds};
 use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, page, peek};
-use crate::sweep::completion::Report;
-use crate::sweep::tasks::{Agenda, Chore, Delay, Kind, Outcome, Progress, is_live};
+use crate::sweep::completion::CompletionReport;
+use crate::sweep::tasks::{BackgroundTask, Delay, StepOutcome, TaskKind, TaskProgress, TaskSchedule, is_live};
 use crate::sweep::{backfill, clear, repair};
 
 /// The longest pause between two reports of a group, in milliseconds.
 const REPORT_MS_MAX: u64 = 10_000;
 
 /// True if more is due at once.
-pub(super) async fn turn(pool: &Pool, submit: impl Fn(Report)) -> bool {
-    let (agenda, moment) = (pool.tx.memo::<RefCell<Agenda>>(), pool.tx.moment());
-    let is_searching = search(pool, &agenda).await;
-    let Some((chore, delay)) = agenda.borrow().next(&moment) else {
+pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> bool {
+    let (schedule, moment) = (bucket.tx.memo::<RefCell<TaskSchedule>>(), bucket.tx.moment());
+    let is_searching = search(bucket, &schedule).await;
+    let Some((task, delay)) = schedule.borrow().next(&moment) else {
         return is_searching;
     };
     let due_ms = moment.time_ms + RETRY_MS;
-    agenda.borrow_mut().last = Some(chore);
-    agenda.borrow_mut().chores.insert(chore, Delay { due_ms, ..delay });
+    schedule.borrow_mut().last = Some(task);
+    schedule.borrow_mut().tasks.insert(task, Delay { due_ms, ..delay });
     let since_ms = delay.damaged_since_ms.unwrap_or(moment.time_ms);
-    let outcome = work(pool, chore, moment.time_ms >= since_ms + REPAIR_MS, submit).await;
-    pool.tx.settle();
-    let mut agenda = agenda.borrow_mut();
+    let outcome = work(bucket, task, moment.time_ms >= since_ms + REPAIR_MS, submit).await;
+    bucket.tx.settle();
+    let mut schedule = schedule.borrow_mut();
     let next = match outcome {
-        Outcome::Done => None,
-        Outcome::More(_) => Some(Delay::default()),
-        Outcome::Waits => Some(Delay {
+        StepOutcome::Done => None,
+        StepOutcome::More(_) => Some(Delay::default()),
+        StepOutcome::Waits => Some(Delay {
             due_ms: moment.time_ms + 1,
             ..delay
         }),
-        Outcome::Damaged(_) => Some(Delay {
+        StepOutcome::Damaged(_) => Some(Delay {
             due_ms,
             damaged_since_ms: Some(since_ms),
             ..delay
         }),
-        Outcome::Reported => {
+        StepOutcome::Reported => {
             let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
             Some(Delay {
                 due_ms: moment.time_ms + report_ms,
@@ -52,66 +52,71 @@ pub(super) async fn turn(pool: &Pool, submit: impl Fn(Report)) -> bool {
             })
         }
     };
-    agenda.chores.remove(&chore);
-    agenda.chores.extend(next.map(|next| (chore, next)));
-    is_searching || agenda.next(&moment).is_some()
+    schedule.tasks.remove(&task);
+    schedule.tasks.extend(next.map(|next| (task, next)));
+    is_searching || schedule.next(&moment).is_some()
 }
 
 /// Reads a page of the chores that earlier leaders have left; true if there are more.
-async fn search(pool: &Pool, agenda: &RefCell<Agenda>) -> bool {
-    let (now_ms, from) = (pool.tx.moment().time_ms, agenda.borrow().search_from.clone());
-    if agenda.borrow().is_complete || now_ms < agenda.borrow().search_due_ms {
+async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
+    let (now_ms, from) = (bucket.tx.moment().time_ms, schedule.borrow().search_from.clone());
+    if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
         return false;
     }
-    agenda.borrow_mut().search_due_ms = now_ms + RETRY_MS;
-    let (start, end) = names::bounds(&names::space(names::POOL, names::CHORES));
-    let page = page(pool, start.max(from), end, PAGE_RECORDS_MAX).await;
-    let mut agenda = agenda.borrow_mut();
-    for chore in page.records.iter().filter_map(|(name, _)| Chore::of(name)) {
-        agenda.chores.entry(chore).or_default();
+    schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
+    let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::TASKS));
+    let page = page(bucket, start.max(from), end, PAGE_RECORDS_MAX).await;
+    let mut schedule = schedule.borrow_mut();
+    for task in page.records.iter().filter_map(|(name, _)| BackgroundTask::of(name)) {
+        schedule.tasks.entry(task).or_default();
     }
-    (agenda.is_complete, agenda.search_due_ms) = (page.next.is_none(), 0);
-    agenda.search_from = page.next.unwrap_or_default();
-    !agenda.is_complete
+    (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);
+    schedule.search_from = page.next.unwrap_or_default();
+    !schedule.is_complete
 }
 
-async fn work(pool: &Pool, chore: Chore, skips_damage: bool, submit: impl Fn(Report)) -> Outcome {
-    if !pool.tx.may_clean(&chore.name()) {
-        return Outcome::Waits;
+async fn work(
+    bucket: &Bucket,
+    task: BackgroundTask,
+    skips_damage: bool,
+    submit: impl Fn(CompletionReport),
+) -> StepOutcome {
+    if !bucket.tx.may_clean(&task.name()) {
+        return StepOutcome::Waits;
     }
-    let Some(record) = peek(pool, &chore.name()).await else {
-        return Outcome::Done;
+    let Some(record) = peek(bucket, &task.name()).await else {
+        return StepOutcome::Done;
     };
-    let (is_split, progress) = (pool.tx.is_split(), serde_json::from_slice::<Progress>(&record));
+    let (is_split, progress) = (bucket.tx.is_split(), serde_json::from_slice::<TaskProgress>(&record));
     let progress = match progress {
         // Other groups know it by its id.
-        Err(_) if is_split => return Outcome::Damaged(None),
+        Err(_) if is_split => return StepOutcome::Damaged(None),
         progress => progress.unwrap_or_default(),
     };
-    let number = chore.number;
-    let outcome = match chore.kind {
-        _ if progress.is_through => return report(pool, chore, progress.id, submit),
-        Kind::Clear if is_live(pool, number).await => Outcome::Done,
-        Kind::Clear => clear::page_of(pool, number, &progress).await,
-        Kind::Index => backfill::index(pool, number, &progress.from, skips_damage).await,
-        Kind::Expiries => backfill::expiries(pool, number, &progress.from, skips_damage).await,
-        Kind::Repair => repair::page_of(pool, &progress.from, skips_damage).await,
+    let number = task.number;
+    let outcome = match task.kind {
+        _ if progress.is_through => return report(bucket, task, progress.id, submit),
+        TaskKind::Clear if is_live(bucket, number).await => StepOutcome::Done,
+        TaskKind::Clear => clear::page_of(bucket, number, &progress).await,
+        TaskKind::Index => backfill::index(bucket, number, &progress.from, skips_damage).await,
+        TaskKind::Expiries => backfill::expiries(bucket, number, &progress.from, skips_damage).await,
+        TaskKind::Repair => repair::page_of(bucket, &progress.from, skips_damage).await,
     };
     match &outcome {
-        Outcome::Done if is_split => {
-            chore.store(
-                pool,
-                &Progress {
+        StepOutcome::Done if is_split => {
+            task.store(
+                bucket,
+                &TaskProgress {
                     is_through: true,
                     ..progress
                 },
             );
-            return Outcome::Waits;
+            return StepOutcome::Waits;
         }
-        Outcome::Done if chore.end(pool).await.is_err() => return Outcome::Damaged(None),
-        Outcome::More(from) | Outcome::Damaged(Some(from)) if *from != progress.from => {
+        StepOutcome::Done if task.end(bucket).await.is_err() => return StepOutcome::Damaged(None),
+        StepOutcome::More(from) | StepOutcome::Damaged(Some(from)) if *from != progress.from => {
             let from = from.to_vec();
-            chore.store(pool, &Progress { from, ..progress });
+            task.store(bucket, &TaskProgress { from, ..progress });
         }
         _ => {}
     }
@@ -119,14 +124,14 @@ async fn work(pool: &Pool, chore: Chore, skips_damage: bool, submit: impl Fn(Rep
 }
 
 /// A group is done once its backfill's entries have been delivered too.
-fn report(pool: &Pool, chore: Chore, id: Option<u64>, submit: impl Fn(Report)) -> Outcome {
-    if chore.kind == Kind::Index
-        && queues::of_backfill(pool, chore.number) != Some(0)
+fn report(bucket: &Bucket, task: BackgroundTask, id: Option<u64>, submit: impl Fn(CompletionReport)) -> StepOutcome {
+    if task.kind == TaskKind::Index
+        && queues::of_backfill(bucket, task.number) != Some(0)
         && !active(Mutant::ActiveBeforeDelivery)
     {
-        return Outcome::Waits;
+        return StepOutcome::Waits;
     }
-    let slots = pool.tx.slots();
-    submit(Report { chore, id, slots });
-    Outcome::Reported
+    let slots = bucket.tx.slots();
+    submit(CompletionReport { task, id, slots });
+    StepOutcome::Reported
 }

@@ -17,8 +17,8 @@ use torc_txn::{Moment, Name};
 use crate::limits::PAGE_WORK_MAX;
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::Result;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number, Place};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, HashPrefix, TableNumber};
 use crate::storage::schema::{Scope, Table};
 use crate::storage::sweeping::{page, table_of};
 
@@ -27,7 +27,7 @@ const GROUPS_LOOKED_AT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum TaskKind {
     /// Deletes all records of a number.
     Clear = b'C',
     /// Gives a table's items their entries in a global index.
@@ -39,15 +39,15 @@ pub(super) enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Chore {
-    pub number: Number,
-    pub kind: Kind,
+pub(super) struct BackgroundTask {
+    pub number: TableNumber,
+    pub kind: TaskKind,
 }
 
 /// A chore whose record is damaged begins again.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Progress {
+pub(super) struct TaskProgress {
     /// All names below this are done.
     pub from: Vec<u8>,
     /// Of a dropped table: the attributes by which its items may have expiry records.
@@ -61,7 +61,7 @@ pub(super) struct Progress {
 }
 
 /// How a page of work has ended.
-pub(super) enum Outcome {
+pub(super) enum StepOutcome {
     Done,
     /// It goes on from this name.
     More(Name),
@@ -75,9 +75,9 @@ pub(super) enum Outcome {
 
 /// What a leader knows of the chores. It may know of one that was taken back, which costs a read.
 #[derive(Default)]
-pub(super) struct Agenda {
-    pub chores: BTreeMap<Chore, Delay>,
-    pub last: Option<Chore>,
+pub(super) struct TaskSchedule {
+    pub tasks: BTreeMap<BackgroundTask, Delay>,
+    pub last: Option<BackgroundTask>,
     /// Where a new leader's search for chores goes on; empty at first.
     pub search_from: Name,
     pub is_complete: bool,
@@ -92,26 +92,31 @@ pub(super) struct Delay {
     pub report_ms: u64,
 }
 
-impl Progress {
+impl TaskProgress {
     fn encode(&self) -> Bytes {
         serde_json::to_vec(self).expect("it has no maps").into()
     }
 }
 
-impl Chore {
-    const REPAIR: Self = Self::new(names::POOL, Kind::Repair);
+impl BackgroundTask {
+    const REPAIR: Self = Self::new(names::SYSTEM, TaskKind::Repair);
 
-    const fn new(number: Number, kind: Kind) -> Self {
+    const fn new(number: TableNumber, kind: TaskKind) -> Self {
         Self { number, kind }
     }
 
     pub(super) fn name(self) -> Name {
-        self.name_in(names::CHORES)
+        self.name_in(names::TASKS)
     }
 
     pub(super) fn name_in(self, space: u8) -> Name {
         let [high, low] = self.number.0.to_be_bytes();
-        names::at(names::POOL, space, Place::default(), &[high, low, self.kind as u8])
+        names::at(
+            names::SYSTEM,
+            space,
+            HashPrefix::default(),
+            &[high, low, self.kind as u8],
+        )
     }
 
     pub(super) fn of(name: &[u8]) -> Option<Self> {
@@ -121,32 +126,32 @@ impl Chore {
         let &[high, low, letter] = names::rest(name) else {
             return None;
         };
-        let mut kinds = [Kind::Clear, Kind::Index, Kind::Expiries].into_iter();
-        let number = Number::of(&[high, low])?;
+        let mut kinds = [TaskKind::Clear, TaskKind::Index, TaskKind::Expiries].into_iter();
+        let number = TableNumber::of(&[high, low])?;
         Some(Self::new(number, kinds.find(|kind| *kind as u8 == letter)?))
     }
 
-    fn begin(self, pool: &Pool, progress: Progress) {
-        let id = pool.tx.is_split().then(|| pool.tx.random());
-        self.store(pool, &Progress { id, ..progress });
-        on_record(pool, &self.name());
+    fn begin(self, bucket: &Bucket, progress: TaskProgress) {
+        let id = bucket.tx.is_split().then(|| bucket.tx.random());
+        self.store(bucket, &TaskProgress { id, ..progress });
+        on_record(bucket, &self.name());
     }
 
-    fn delete(self, pool: &Pool) {
-        pool.tx.delete(self.name());
-        if pool.tx.is_split() {
-            pool.tx.delete(self.name_in(names::SHARES));
+    fn delete(self, bucket: &Bucket) {
+        bucket.tx.delete(self.name());
+        if bucket.tx.is_split() {
+            bucket.tx.delete(self.name_in(names::COMPLETIONS));
         }
     }
 
     /// The last step, once all records have been seen to. An error means damage.
-    pub(super) async fn end(self, pool: &Pool) -> Result<()> {
+    pub(super) async fn end(self, bucket: &Bucket) -> Result<()> {
         let Self { number, kind } = self;
-        if kind == Kind::Clear {
-            if !is_live(pool, number).await {
-                pool.free_number(number);
+        if kind == TaskKind::Clear {
+            if !is_live(bucket, number).await {
+                bucket.free_number(number);
             }
-        } else if let Some(old) = table_of(pool, number).await? {
+        } else if let Some(old) = table_of(bucket, number).await? {
             let mut table = Table::clone(&old);
             for index in &mut table.indexes {
                 index.is_backfilling &= index.scope != Scope::Global(number);
@@ -155,99 +160,103 @@ impl Chore {
                 table.former_ttls.clear();
             }
             if table != *old {
-                pool.put_schema(&table);
+                bucket.put_schema(&table);
             }
         }
-        self.delete(pool);
+        self.delete(bucket);
         Ok(())
     }
 
-    pub(super) fn store(self, pool: &Pool, progress: &Progress) {
-        pool.tx.put(self.name(), progress.encode());
+    pub(super) fn store(self, bucket: &Bucket, progress: &TaskProgress) {
+        bucket.tx.put(self.name(), progress.encode());
     }
 }
 
-impl Agenda {
+impl TaskSchedule {
     /// The first that is due after the last one. Backfills add data, so they wait while the disk is full.
-    pub(super) fn next(&self, moment: &Moment) -> Option<(Chore, Delay)> {
+    pub(super) fn next(&self, moment: &Moment) -> Option<(BackgroundTask, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut in_turn = self.chores.range((start, Bound::Unbounded)).chain(&self.chores);
+        let mut in_turn = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
         let found = in_turn
-            .find(|(chore, delay)| delay.due_ms <= moment.time_ms && (chore.kind == Kind::Clear || !moment.is_full));
-        found.map(|(chore, delay)| (*chore, *delay))
+            .find(|(task, delay)| delay.due_ms <= moment.time_ms && (task.kind == TaskKind::Clear || !moment.is_full));
+        found.map(|(task, delay)| (*task, *delay))
     }
 }
 
 /// A job has begun a chore.
-pub(super) fn on_record(pool: &Pool, name: &[u8]) {
-    let agenda = pool.tx.memo::<RefCell<Agenda>>();
-    (agenda.borrow_mut().chores).extend(Chore::of(name).map(|chore| (chore, Delay::default())));
+pub(super) fn on_record(bucket: &Bucket, name: &[u8]) {
+    let schedule = bucket.tx.memo::<RefCell<TaskSchedule>>();
+    (schedule.borrow_mut().tasks).extend(BackgroundTask::of(name).map(|task| (task, Delay::default())));
 }
 
 /// See [`Language::on_rescue`](torc_txn::Language::on_rescue). Every chore begins again, under an id that no report has
 /// had: its cursor is one group's, and a group that has reported may have lost its work.
 pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
-    shared.insert(Chore::REPAIR.name(), Bytes::new());
-    let (start, end) = names::bounds(&names::space(names::POOL, names::CHORES));
+    shared.insert(BackgroundTask::REPAIR.name(), Bytes::new());
+    let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::TASKS));
     for (_, record) in shared.range_mut(start..end) {
         if active(Mutant::RescueKeepsCursors) && !record.is_empty() {
             continue;
         }
-        let old = serde_json::from_slice::<Progress>(record).unwrap_or_default();
-        let new = Progress {
+        let old = serde_json::from_slice::<TaskProgress>(record).unwrap_or_default();
+        let new = TaskProgress {
             ttl_attributes: old.ttl_attributes,
             id: Some(id),
-            ..Progress::default()
+            ..TaskProgress::default()
         };
         *record = new.encode();
     }
 }
 
 /// Reconciling may take a schema from one group, and the chore that clears its table from another. The schema wins.
-pub(super) async fn is_live(pool: &Pool, number: Number) -> bool {
-    matches!(table_of(pool, number).await, Ok(Some(table)) if table.uses(number))
+pub(super) async fn is_live(bucket: &Bucket, number: TableNumber) -> bool {
+    matches!(table_of(bucket, number).await, Ok(Some(table)) if table.uses(number))
 }
 
 /// True from when a number is given up until it is free.
-pub(crate) async fn is_clearing(pool: &Pool, number: Number) -> bool {
-    pool.tx.get(&Chore::new(number, Kind::Clear).name()).await.is_some()
+pub(crate) async fn is_clearing(bucket: &Bucket, number: TableNumber) -> bool {
+    bucket
+        .tx
+        .get(&BackgroundTask::new(number, TaskKind::Clear).name())
+        .await
+        .is_some()
 }
 
 /// For a dropped table or index, in place of its other chores.
-pub(crate) fn clear(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
-    Chore::new(number, Kind::Index).delete(pool);
-    Chore::new(number, Kind::Expiries).delete(pool);
-    Chore::new(number, Kind::Clear).begin(
-        pool,
-        Progress {
+pub(crate) fn clear(bucket: &Bucket, number: TableNumber, ttl_attributes: Vec<String>) {
+    BackgroundTask::new(number, TaskKind::Index).delete(bucket);
+    BackgroundTask::new(number, TaskKind::Expiries).delete(bucket);
+    BackgroundTask::new(number, TaskKind::Clear).begin(
+        bucket,
+        TaskProgress {
             ttl_attributes,
-            ..Progress::default()
+            ..TaskProgress::default()
         },
     );
 }
 
 /// For a new global index. False if there is nothing to backfill.
-pub(crate) async fn backfill_index(pool: &Pool, table: &Table, index: Number) -> bool {
-    let is_needed = !is_empty(pool, table).await;
+pub(crate) async fn backfill_index(bucket: &Bucket, table: &Table, index: TableNumber) -> bool {
+    let is_needed = !is_empty(bucket, table).await;
     if is_needed {
-        Chore::new(index, Kind::Index).begin(pool, Progress::default());
+        BackgroundTask::new(index, TaskKind::Index).begin(bucket, TaskProgress::default());
     }
     is_needed
 }
 
 /// For a table whose TTL attribute has just changed. The caller stores the schema.
-pub(crate) async fn backfill_expiries(pool: &Pool, table: &mut Table) {
-    if is_empty(pool, table).await {
+pub(crate) async fn backfill_expiries(bucket: &Bucket, table: &mut Table) {
+    if is_empty(bucket, table).await {
         table.former_ttls.clear();
     } else {
-        Chore::new(table.number, Kind::Expiries).begin(pool, Progress::default());
+        BackgroundTask::new(table.number, TaskKind::Expiries).begin(bucket, TaskProgress::default());
     }
 }
 
 /// True if it is certain after a short look. The count comes first, since a damaged item would fail the request.
-async fn is_empty(pool: &Pool, table: &Table) -> bool {
-    if pool.work() > PAGE_WORK_MAX
-        || pool
+async fn is_empty(bucket: &Bucket, table: &Table) -> bool {
+    if bucket.work() > PAGE_WORK_MAX
+        || bucket
             .counts(table)
             .await
             .0
@@ -256,12 +265,12 @@ async fn is_empty(pool: &Pool, table: &Table) -> bool {
     {
         return false;
     }
-    let (start, end) = names::bounds(&table.space(None));
+    let Bounds { start, end } = names::bounds(&table.space(None));
     let mut rest = Some(start);
     // A page ends with its group.
-    for _ in 0..if pool.tx.is_split() { GROUPS_LOOKED_AT } else { 1 } {
+    for _ in 0..if bucket.tx.is_split() { GROUPS_LOOKED_AT } else { 1 } {
         let Some(start) = rest else { break };
-        let page = page(pool, start, end.clone(), 1).await;
+        let page = page(bucket, start, end.clone(), 1).await;
         if !page.records.is_empty() {
             return false;
         }

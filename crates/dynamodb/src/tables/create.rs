@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
-use crate::storage::schema::{Keys, Scope, Table, View};
+use crate::storage::schema::{Keys, Scope, StreamView, Table};
 use crate::streams;
 use crate::tables::definition::{Definitions, NewIndex, check_schema};
 use crate::tables::description::Description;
@@ -20,7 +20,7 @@ use crate::tables::policy::{self, Policy};
 use crate::tables::settings::{Options, Settings};
 use crate::tables::tags::Tags;
 use crate::tables::target::{need, table_name};
-use crate::tables::throughput::{Asked, Billing, Throughput};
+use crate::tables::throughput::{Billing, RequestedThroughput, Throughput};
 use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) struct CreateTable {
     local_indexes: Vec<NewIndex>,
     global_indexes: Vec<NewIndex>,
     billing: Billing,
-    throughput: Asked,
+    throughput: RequestedThroughput,
     options: Options,
     tags: Tags,
     policy: Option<String>,
@@ -40,7 +40,7 @@ pub(crate) struct CreateTable {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CreateWithStream {
     create: CreateTable,
-    view: View,
+    view: StreamView,
 }
 
 /// A compiled CreateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
@@ -51,7 +51,10 @@ pub(super) enum Create {
 
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create> {
     let table = table_name(request)?;
-    let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request));
+    let (billing, throughput) = (
+        Billing::of(request).unwrap_or_default(),
+        RequestedThroughput::of(request),
+    );
     match (billing, throughput.provisioned) {
         (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
         (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
@@ -66,7 +69,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create>
     let local_indexes = local_indexes(request, &definitions, &keys, &mut names)?;
     let global_indexes = global_indexes(request, &definitions, billing, &mut names)?;
     let options = Options::of(request, caller)?;
-    let view = View::of(request)?;
+    let view = StreamView::of(request)?;
     if view.is_none() && (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
         return Err(messages::view_without_stream());
     }
@@ -167,11 +170,11 @@ fn check_all_used(request: &Json<'_>, definitions: &Definitions) -> Result<()> {
 }
 
 impl CreateTable {
-    fn settings(&self, pool: &Pool) -> Result<Settings> {
-        let now_ms = pool.tx.moment().wall_ms;
+    fn settings(&self, bucket: &Bucket) -> Result<Settings> {
+        let now_ms = bucket.tx.moment().wall_ms;
         let mut settings = Settings {
             region: self.region.clone(),
-            id: uuid(pool.tx.random(), pool.tx.random()),
+            id: uuid(bucket.tx.random(), bucket.tx.random()),
             created_ms: now_ms,
             billing: self.billing,
             on_demand_since_ms: (self.billing == Billing::OnDemand).then_some(now_ms),
@@ -189,7 +192,7 @@ impl CreateTable {
     }
 }
 
-impl Task for CreateTable {
+impl Command for CreateTable {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -198,12 +201,12 @@ impl Task for CreateTable {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.create(pool, None).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.create(bucket, None).await
     }
 }
 
-impl Task for CreateWithStream {
+impl Command for CreateWithStream {
     fn needs(&self) -> Vec<Need> {
         self.create.needs()
     }
@@ -212,26 +215,26 @@ impl Task for CreateWithStream {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.create.create(pool, Some(self.view)).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.create.create(bucket, Some(self.view)).await
     }
 }
 
 impl CreateTable {
-    async fn create(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
+    async fn create(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
         if self.local_indexes.len() > LOCAL_INDEXES_MAX || self.global_indexes.len() > GLOBAL_INDEXES_MAX {
             return Err(messages::malformed());
         }
-        let settings = self.settings(pool)?;
-        if pool.find(&self.table).await?.is_some() {
+        let settings = self.settings(bucket)?;
+        if bucket.find(&self.table).await?.is_some() {
             return Err(messages::table_exists(&self.table));
         }
-        pool.check_space()?;
+        bucket.check_space()?;
         let local = self.local_indexes.iter().zip(0..);
         let mut table = Table {
             name: self.table.clone(),
-            number: numbers::take(pool, &self.table).await?,
-            salt: numbers::salt(pool, &self.table).await?,
+            number: numbers::take(bucket, &self.table).await?,
+            salt: numbers::salt(bucket, &self.table).await?,
             keys: self.keys.clone(),
             indexes: local.map(|(index, at)| index.in_scope(Scope::Local(at))).collect(),
             ttl: None,
@@ -241,16 +244,16 @@ impl CreateTable {
             stream: None,
         };
         for index in &self.global_indexes {
-            let number = numbers::take(pool, &self.table).await?;
+            let number = numbers::take(bucket, &self.table).await?;
             table.indexes.push(index.in_scope(Scope::Global(number)));
         }
         check_schema(&table)?;
         if let Some(view) = view {
-            streams::enable(pool, &mut table, view, &self.region).await?;
+            streams::enable(bucket, &mut table, view, &self.region).await?;
         }
-        pool.put_schema(&table);
-        settings.write(pool, &table)?;
-        let description = Description::new(pool, &table, &settings, Counts::default());
+        bucket.put_schema(&table);
+        settings.write(bucket, &table)?;
+        let description = Description::new(bucket, &table, &settings, Counts::default());
         Ok(Reply::new().with("TableDescription", description.whole("ACTIVE")))
     }
 }

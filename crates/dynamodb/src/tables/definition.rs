@@ -12,7 +12,7 @@ use crate::protocol::json::Json;
 use crate::protocol::table_names::is_table_name;
 use crate::storage::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
 use crate::tables::messages;
-use crate::tables::throughput::Asked;
+use crate::tables::throughput::RequestedThroughput;
 use crate::value::Scalar;
 
 /// `AttributeDefinitions`, in the order of the request.
@@ -24,7 +24,7 @@ pub(super) struct NewIndex {
     pub name: String,
     pub keys: Keys,
     pub projected: Projected,
-    pub throughput: Asked,
+    pub throughput: RequestedThroughput,
 }
 
 impl Definitions {
@@ -131,7 +131,7 @@ impl NewIndex {
             name: index_name(index).into(),
             keys,
             projected,
-            throughput: Asked::of(index),
+            throughput: RequestedThroughput::of(index),
         })
     }
 
@@ -168,7 +168,7 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
             && keys.all().all(|key| is_attribute_name(&key.name))
             && repeated(keys.all().map(|key| &*key.name)).is_none()
     };
-    let is_sound = |index: &Index| {
+    let is_valid = |index: &Index| {
         let has_its_keys = match index.scope {
             Scope::Local(position) => {
                 let is_local = index.keys.partition == table.keys.partition && !index.keys.sort.is_empty();
@@ -178,12 +178,12 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
         };
         has_its_keys && is_table_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
     };
-    let is_sound = is_table_name(&table.name)
+    let is_valid = is_table_name(&table.name)
         && fits(&table.keys, 1)
         && table.global_indexes().count() <= GLOBAL_INDEXES_MAX
-        && table.indexes.iter().all(is_sound)
+        && table.indexes.iter().all(is_valid)
         && repeated(table.indexes.iter().map(|index| &*index.name)).is_none();
-    if !is_sound {
+    if !is_valid {
         return Err(messages::malformed());
     }
     let types = table.key_types();

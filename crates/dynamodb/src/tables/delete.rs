@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
-use crate::storage::names::Number;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::TableNumber;
 use crate::storage::schema::Table;
 use crate::streams;
 use crate::tables::description::Description;
@@ -30,7 +30,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<DeleteTable> {
     Ok(DeleteTable { table })
 }
 
-impl Task for DeleteTable {
+impl Command for DeleteTable {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -39,43 +39,43 @@ impl Task for DeleteTable {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let mut table = existing(pool, &self.table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut table = existing(bucket, &self.table).await?;
         if table.is_protected {
             return Err(messages::protected());
         }
-        remove(pool, &mut table).await?;
+        remove(bucket, &mut table).await?;
         let brief = || (Reply::new().with("TableName", &table.name)).with("TableStatus", "DELETING");
-        Ok(Reply::new().with("TableDescription", describe(pool, &table).await.unwrap_or_else(brief)))
+        Ok(Reply::new().with("TableDescription", describe(bucket, &table).await.unwrap_or_else(brief)))
     }
 }
 
-pub(super) async fn remove(pool: &Pool, table: &mut Table) -> Result<()> {
-    pool.delete_schema(&table.name);
+pub(super) async fn remove(bucket: &Bucket, table: &mut Table) -> Result<()> {
+    bucket.delete_schema(&table.name);
     if active(Mutant::DroppedItemsKept) {
-        pool.free_number(table.number);
+        bucket.free_number(table.number);
     } else {
-        numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
+        numbers::mark_dropped(bucket, table.number, table.ttl_attributes().cloned().collect()).await?;
     }
     for (number, _) in table.global_indexes() {
-        numbers::give_up(pool, number, Vec::new()).await?;
+        numbers::mark_dropped(bucket, number, Vec::new()).await?;
     }
-    streams::disable(pool, table).await
+    streams::disable(bucket, table).await
 }
 
 /// The tables whose DeleteTable was aborted while it read their settings and counts.
 #[derive(Default)]
-struct Unread(RefCell<BTreeSet<Number>>);
+struct Unread(RefCell<BTreeSet<TableNumber>>);
 
 /// `None` if the table's records are damaged, which must not keep it from being deleted. A record that the store can't
 /// read aborts the job, so the next try does without.
-async fn describe(pool: &Pool, table: &Table) -> Option<Reply> {
-    let unread = pool.tx.memo::<Unread>();
+async fn describe(bucket: &Bucket, table: &Table) -> Option<Reply> {
+    let unread = bucket.tx.memo::<Unread>();
     if unread.0.borrow_mut().remove(&table.number) {
         return None;
     }
     unread.0.borrow_mut().insert(table.number);
-    let (settings, counts) = (Settings::read(pool, table).await, pool.counts(table).await);
+    let (settings, counts) = (Settings::read(bucket, table).await, bucket.counts(table).await);
     unread.0.borrow_mut().remove(&table.number);
-    Some(Description::new(pool, table, &settings.ok()?, counts).without_schema("DELETING"))
+    Some(Description::new(bucket, table, &settings.ok()?, counts).without_schema("DELETING"))
 }

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::tables::description::Description;
 use crate::tables::recovery::describe_backups;
 use crate::tables::settings::Settings;
@@ -69,7 +69,7 @@ pub(super) fn policy(request: &Json<'_>) -> Result<Describe> {
     Ok(Describe { table, aspect })
 }
 
-impl Task for Describe {
+impl Command for Describe {
     fn needs(&self) -> Vec<Need> {
         need(Access::Describe, &self.table)
     }
@@ -79,17 +79,17 @@ impl Task for Describe {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = pool.find(&self.table).await?.ok_or_else(|| match &self.aspect {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = bucket.find(&self.table).await?.ok_or_else(|| match &self.aspect {
             Aspect::Tags { arn } => messages::no_resource(arn),
             Aspect::Backups => messages::no_table_to_back_up(&self.table),
             _ => messages::no_table(&self.table),
         })?;
-        let settings = Settings::read(pool, &table).await?;
+        let settings = Settings::read(bucket, &table).await?;
         let named = Reply::new().with("TableName", &table.name);
         Ok(match &self.aspect {
             Aspect::Table => {
-                let description = Description::new(pool, &table, &settings, pool.counts(&table).await);
+                let description = Description::new(bucket, &table, &settings, bucket.counts(&table).await);
                 Reply::new().with("Table", description.whole("ACTIVE"))
             }
             Aspect::TimeToLive => {
@@ -99,7 +99,7 @@ impl Task for Describe {
             }
             Aspect::Tags { .. } => settings.tags.describe(),
             Aspect::Policy { arn } => policy::describe(settings.policy.as_ref(), arn)?,
-            Aspect::Backups => describe_backups(settings.recovery, pool.tx.moment().wall_ms),
+            Aspect::Backups => describe_backups(settings.recovery, bucket.tx.moment().wall_ms),
             Aspect::Insights { index: Some(index) } if table.index(index).is_none() => {
                 return Err(messages::no_index(&table.name, index));
             }

@@ -1,7 +1,7 @@
 //! The API's `TableDescription`, with which CreateTable, DescribeTable, UpdateTable and DeleteTable answer.
 
 use crate::protocol::reply::{Plain, Reply, date};
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::counts::{Count, Counts};
 use crate::storage::schema::{Index, Projected, Scope, Table, key_schema};
 use crate::tables::settings::Settings;
@@ -19,12 +19,12 @@ pub(super) struct Description<'a> {
 }
 
 impl<'a> Description<'a> {
-    pub(super) fn new(pool: &Pool, table: &'a Table, settings: &'a Settings, counts: Counts) -> Self {
+    pub(super) fn new(bucket: &Bucket, table: &'a Table, settings: &'a Settings, counts: Counts) -> Self {
         Self {
             table,
             settings,
             counts,
-            now_ms: pool.tx.moment().wall_ms,
+            now_ms: bucket.tx.moment().wall_ms,
             changed: None,
         }
     }

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
 use torc_txn::names::end_of;
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::limits::TABLE_NAME_BYTES_MAX;
 use crate::protocol::caller::{Caller, Need, TableNames};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names;
 
 const PAGE_TABLES_MAX: usize = 100;
@@ -56,11 +56,14 @@ impl<'a> Listing<'a> {
         Self { schemas, visible }
     }
 
-    async fn next(&mut self, pool: &Pool) -> Result<Option<(String, Bytes)>> {
-        while let Some((name, record)) = self.schemas.next(&pool.tx).await {
+    async fn next(&mut self, bucket: &Bucket) -> Result<Option<(String, Bytes)>> {
+        while let Some((name, record)) = self.schemas.next(&bucket.tx).await {
             let table = str::from_utf8(names::rest(&name)).map_err(|_| damaged())?;
-            pool.tx.work(self.visible.map_or(0, |visible| visible.len() / 64)).await;
-            if TableNames::are_covering(self.visible, table) {
+            bucket
+                .tx
+                .work(self.visible.map_or(0, |visible| visible.len() / 64))
+                .await;
+            if TableNames::include(self.visible, table) {
                 return Ok(Some((table.into(), record)));
             }
         }
@@ -68,7 +71,7 @@ impl<'a> Listing<'a> {
     }
 }
 
-impl Task for ListTables {
+impl Command for ListTables {
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -77,11 +80,11 @@ impl Task for ListTables {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let limit = usize::from(self.limit).clamp(1, PAGE_TABLES_MAX);
         let (mut listing, mut tables) = (Listing::new(&self.after, self.visible.as_deref()), Vec::new());
         let mut last = None;
-        while let Some((table, _)) = listing.next(pool).await? {
+        while let Some((table, _)) = listing.next(bucket).await? {
             if tables.len() == limit {
                 last = tables.last().cloned();
                 break;
@@ -92,7 +95,7 @@ impl Task for ListTables {
     }
 }
 
-impl Task for Inventory {
+impl Command for Inventory {
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -101,17 +104,17 @@ impl Task for Inventory {
         Mode::EventualRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
-        while let Some((name, record)) = listing.next(pool).await? {
-            let table = pool.decode_schema(&name, &record)?;
+        while let Some((name, record)) = listing.next(bucket).await? {
+            let table = bucket.decode_schema(&name, &record)?;
             // A split pool has to ask every group for each table.
-            let counts = if pool.check_work().is_ok() {
-                Some(pool.counts(&table).await)
+            let counts = if bucket.check_work().is_ok() {
+                Some(bucket.counts(&table).await)
             } else {
                 None
             };
-            let bucket = |name: String, mode: &str, scope| {
+            let row = |name: String, mode: &str, scope| {
                 let count = counts
                     .as_ref()
                     .map(|counts| counts.0.get(&scope).copied().unwrap_or_default());
@@ -122,11 +125,11 @@ impl Task for Inventory {
                     .with_some("Items", count.map(|it| it.items))
                     .with_some("Bytes", count.map(|it| it.bytes))
             };
-            buckets.push(bucket(name.clone(), "table", None));
+            buckets.push(row(name.clone(), "table", None));
             for (_, index) in table.global_indexes() {
-                buckets.push(bucket(format!("{name}/{}", index.name), "index", Some(index.scope)));
+                buckets.push(row(format!("{name}/{}", index.name), "index", Some(index.scope)));
             }
-            pool.tx.work(2 + record.len() / 128).await;
+            bucket.tx.work(2 + record.len() / 128).await;
         }
         Ok(Reply::new().with("Buckets", buckets))
     }

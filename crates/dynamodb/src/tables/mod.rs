@@ -26,7 +26,7 @@ mod update_tags;
 pub(crate) use list::Inventory;
 pub use restore::{Restore, RestoreStep, Schemas};
 
-use crate::command::{Compile, tasks};
+use crate::command::{Compile, commands};
 use crate::protocol::reply::Reply;
 
 pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
@@ -93,7 +93,7 @@ pub(crate) const STUBS: &[(&str, Compile<Reply>)] = &[
     ("ListImports", |_, _| Ok(stubs::empty("ImportSummaryList"))),
 ];
 
-tasks! {
+commands! {
     Request {
         Create(create::CreateTable),
         Describe(describe::Describe),

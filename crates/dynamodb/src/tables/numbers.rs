@@ -10,17 +10,17 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::error::Result;
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::job_errors::damaged;
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Number};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, TableNumber};
 use crate::sweep::tasks;
 use crate::tables::messages;
 
-const FIRST: u16 = Number::OF_TABLES.start;
-const END: u16 = Number::OF_TABLES.end;
+const FIRST: u16 = TableNumber::OF_TABLES.start;
+const END: u16 = TableNumber::OF_TABLES.end;
 
 /// It is stored as JSON.
 #[derive(Serialize, Deserialize)]
-struct Census {
+struct Allocator {
     /// Tables and global indexes, without the dropped ones.
     live: usize,
     /// Numbers are given out in turn, so that a new table seldom scans the tombstones of an old one.
@@ -29,52 +29,52 @@ struct Census {
     salt: u64,
 }
 
-impl Census {
-    async fn read(pool: &Pool) -> Result<Self> {
-        match pool.tx.get(&names::census()).await {
+impl Allocator {
+    async fn read(bucket: &Bucket) -> Result<Self> {
+        match bucket.tx.get(&names::allocator()).await {
             Some(record) => serde_json::from_slice(&record).map_err(|_| damaged()),
             None => Ok(Self {
                 live: 0,
                 next: FIRST,
-                salt: pool.tx.random(),
+                salt: bucket.tx.random(),
             }),
         }
     }
 
-    fn write(&self, pool: &Pool) {
+    fn write(&self, bucket: &Bucket) {
         let record = serde_json::to_vec(self).expect("it has no maps");
-        pool.tx.put(names::census(), record.into());
+        bucket.tx.put(names::allocator(), record.into());
     }
 }
 
 /// A number for this table or one of its global indexes.
-pub(super) async fn take(pool: &Pool, table: &str) -> Result<Number> {
-    let Census { live, next, salt } = Census::read(pool).await?;
+pub(super) async fn take(bucket: &Bucket, table: &str) -> Result<TableNumber> {
+    let Allocator { live, next, salt } = Allocator::read(bucket).await?;
     if live >= TABLES_MAX {
         return Err(messages::too_many_tables());
     }
     let next = if active(Mutant::DroppedItemsKept) { FIRST } else { next };
-    let number = match first_free(pool, next.max(FIRST)).await {
+    let number = match first_free(bucket, next.max(FIRST)).await {
         Some(number) => number,
-        None => first_free(pool, FIRST).await.ok_or_else(messages::numbers_used_up)?,
+        None => first_free(bucket, FIRST).await.ok_or_else(messages::numbers_used_up)?,
     };
     let (live, next) = (live + 1, number.0 + 1);
-    Census { live, next, salt }.write(pool);
+    Allocator { live, next, salt }.write(bucket);
     let table = Bytes::copy_from_slice(table.as_bytes());
-    pool.tx.put(names::owner(number), table);
+    bucket.tx.put(names::owner(number), table);
     Ok(number)
 }
 
 /// For a table that has taken its number.
-pub(super) async fn salt(pool: &Pool, table: &str) -> Result<u64> {
-    let hash = fingerprint(&[&Census::read(pool).await?.salt.to_be_bytes(), table.as_bytes()]);
+pub(super) async fn salt(bucket: &Bucket, table: &str) -> Result<u64> {
+    let hash = fingerprint(&[&Allocator::read(bucket).await?.salt.to_be_bytes(), table.as_bytes()]);
     Ok(u128::from_be_bytes(hash) as u64)
 }
 
-async fn first_free(pool: &Pool, from: u16) -> Option<Number> {
-    let mut taken = Walk::new(names::owner(Number(from)), names::owner(Number(END)), 1);
-    for number in (from..END).map(Number) {
-        let owner = taken.next(&pool.tx).await;
+async fn first_free(bucket: &Bucket, from: u16) -> Option<TableNumber> {
+    let mut taken = Walk::new(names::owner(TableNumber(from)), names::owner(TableNumber(END)), 1);
+    for number in (from..END).map(TableNumber) {
+        let owner = taken.next(&bucket.tx).await;
         if owner.is_none_or(|(name, _)| name != names::owner(number)) {
             return Some(number);
         }
@@ -83,19 +83,19 @@ async fn first_free(pool: &Pool, from: u16) -> Option<Number> {
 }
 
 /// Leaves the number's records to the sweep, with the expiry records that its items have for these attributes.
-pub(super) async fn give_up(pool: &Pool, number: Number, ttl_attributes: Vec<String>) -> Result<()> {
-    let mut census = Census::read(pool).await?;
-    census.live = census.live.saturating_sub(1);
-    census.write(pool);
-    tasks::clear(pool, number, ttl_attributes);
+pub(super) async fn mark_dropped(bucket: &Bucket, number: TableNumber, ttl_attributes: Vec<String>) -> Result<()> {
+    let mut allocator = Allocator::read(bucket).await?;
+    allocator.live = allocator.live.saturating_sub(1);
+    allocator.write(bucket);
+    tasks::clear(bucket, number, ttl_attributes);
     Ok(())
 }
 
 /// True if the number is taken, but neither by a table that requests find, nor given up.
-pub(super) async fn is_staged(pool: &Pool, number: Number) -> Result<bool> {
-    let Some(owner) = pool.tx.get(&names::owner(number)).await else {
+pub(super) async fn is_staged(bucket: &Bucket, number: TableNumber) -> Result<bool> {
+    let Some(owner) = bucket.tx.get(&names::owner(number)).await else {
         return Ok(false);
     };
-    let table = pool.find(&String::from_utf8_lossy(&owner)).await?;
-    Ok(!table.is_some_and(|table| table.uses(number)) && !tasks::is_clearing(pool, number).await)
+    let table = bucket.find(&String::from_utf8_lossy(&owner)).await?;
+    Ok(!table.is_some_and(|table| table.uses(number)) && !tasks::is_clearing(bucket, number).await)
 }

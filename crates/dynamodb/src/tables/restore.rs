@@ -17,15 +17,15 @@ use torc_txn::feed::writes_in;
 use torc_txn::groups::Plan;
 use torc_txn::{Name, Walk};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::reply::Reply;
 use crate::protocol::table_names::is_table_name;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
-use crate::storage::names::{self, Number, Place, Slot};
+use crate::storage::names::{self, HashPrefix, Slot, TableNumber};
 use crate::storage::schema::{Scope, Table};
 use crate::streams;
 use crate::sweep::tasks;
@@ -64,7 +64,7 @@ pub enum RestoreStep {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Progress {
+struct RestoreProgress {
     number: u64,
     /// `u64::MAX` once it is installed or discarded.
     stage: u64,
@@ -72,10 +72,10 @@ struct Progress {
 
 #[derive(Serialize, Deserialize)]
 struct Staged {
-    number: Number,
+    number: TableNumber,
     table: Option<Table>,
     /// The former numbers of its global indexes, with the new ones.
-    indexes: Vec<(Number, Number)>,
+    indexes: Vec<(TableNumber, TableNumber)>,
     replaces: bool,
 }
 
@@ -93,7 +93,7 @@ impl Schemas {
 
     /// True if no schema has this name, or a higher one.
     pub fn end_before(name: &[u8]) -> bool {
-        Number::of(name).is_some()
+        TableNumber::of(name).is_some()
     }
 
     /// What the names of a table's records begin with; `None` if there is no such table.
@@ -104,7 +104,7 @@ impl Schemas {
     }
 }
 
-impl Task for Restore {
+impl Command for Restore {
     /// No client can ask for it.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
@@ -114,7 +114,7 @@ impl Task for Restore {
         Mode::Write
     }
 
-    async fn plan(&self, _: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, _: &Bucket, plan: &mut Plan) -> Option<()> {
         plan.read(name_of(None));
         if let RestoreStep::Load { writes, .. } = &self.step {
             let writes = writes_in(&Bytes::copy_from_slice(writes))?;
@@ -123,46 +123,46 @@ impl Task for Restore {
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let mut progress: Progress = read(pool, &name_of(None)).await?.unwrap_or_default();
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut progress: RestoreProgress = read(bucket, &name_of(None)).await?.unwrap_or_default();
         if self.number < progress.number {
             return Err(messages::restore_is_over());
         } else if self.number > progress.number {
-            discard(pool).await?;
+            discard(bucket).await?;
             (progress.number, progress.stage) = (self.number, 0);
         }
         match &self.step {
             RestoreStep::Stage { .. } | RestoreStep::Load { .. } if progress.stage == u64::MAX => {}
-            RestoreStep::Stage { schema, name, replaces } => stage(pool, schema, name, *replaces).await?,
+            RestoreStep::Stage { schema, name, replaces } => stage(bucket, schema, name, *replaces).await?,
             RestoreStep::Load { stage, .. } if *stage < progress.stage => {}
             RestoreStep::Load { stage, writes } => {
-                load(pool, writes).await?;
+                load(bucket, writes).await?;
                 progress.stage = *stage;
             }
             RestoreStep::Install | RestoreStep::Discard => {
                 if self.step == RestoreStep::Install {
-                    install(pool).await?;
+                    install(bucket).await?;
                 }
-                discard(pool).await?;
+                discard(bucket).await?;
                 progress.stage = u64::MAX;
             }
         }
-        write(pool, name_of(None), &progress);
+        write(bucket, name_of(None), &progress);
         Ok(Reply::new())
     }
 }
 
-async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result<()> {
+async fn stage(bucket: &Bucket, schema: &[u8], name: &str, replaces: bool) -> Result<()> {
     let mut table: Table = serde_json::from_slice(schema).map_err(|_| damaged())?;
     let former = table.number;
-    if pool.tx.get(&name_of(Some(former))).await.is_some() {
+    if bucket.tx.get(&name_of(Some(former))).await.is_some() {
         return Ok(());
     } else if !is_table_name(name) {
         return Err(messages::malformed());
     }
-    replaced(pool, name, replaces).await?;
+    replaced(bucket, name, replaces).await?;
     table.first_number.get_or_insert(former);
-    (table.name, table.number) = (name.into(), numbers::take(pool, name).await?);
+    (table.name, table.number) = (name.into(), numbers::take(bucket, name).await?);
     let staged = |number, table, indexes| Staged {
         number,
         table,
@@ -172,51 +172,55 @@ async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result
     let mut indexes = Vec::new();
     for index in &mut table.indexes {
         if let Scope::Global(former) = index.scope {
-            let number = numbers::take(pool, name).await?;
-            write(pool, name_of(Some(former)), &staged(number, None, Vec::new()));
+            let number = numbers::take(bucket, name).await?;
+            write(bucket, name_of(Some(former)), &staged(number, None, Vec::new()));
             index.scope = Scope::Global(number);
             indexes.push((former, number));
         }
     }
     check_schema(&table)?;
-    write(pool, name_of(Some(former)), &staged(table.number, Some(table), indexes));
+    write(
+        bucket,
+        name_of(Some(former)),
+        &staged(table.number, Some(table), indexes),
+    );
     Ok(())
 }
 
 /// The table that has the name, if it may be replaced.
-async fn replaced(pool: &Pool, name: &str, replaces: bool) -> Result<Option<Table>> {
-    match pool.find(name).await? {
+async fn replaced(bucket: &Bucket, name: &str, replaces: bool) -> Result<Option<Table>> {
+    match bucket.find(name).await? {
         Some(_) if !replaces => Err(messages::table_exists(name)),
         Some(old) if old.is_protected => Err(messages::protected_from_restore(name)),
         old => Ok(old.as_deref().cloned()),
     }
 }
 
-async fn load(pool: &Pool, writes: &[u8]) -> Result<()> {
-    pool.check_space()?;
+async fn load(bucket: &Bucket, writes: &[u8]) -> Result<()> {
+    bucket.check_space()?;
     let mut all = BTreeMap::new();
     for (name, value) in writes_in(&Bytes::copy_from_slice(writes)).ok_or_else(messages::malformed)? {
-        let former = Number::of(&name).filter(|_| torc_txn::names::is_data(&name));
+        let former = TableNumber::of(&name).filter(|_| torc_txn::names::is_data(&name));
         let former = former.ok_or_else(messages::malformed)?;
         if let Entry::Vacant(unread) = all.entry(former) {
-            let staged: Option<Staged> = read(pool, &name_of(Some(former))).await?;
+            let staged: Option<Staged> = read(bucket, &name_of(Some(former))).await?;
             unread.insert(staged.ok_or_else(messages::malformed)?);
         }
         let Staged { number, indexes, .. } = &all[&former];
         let is_of_counts = name[2] == names::COUNTS;
         let name = [&number.0.to_be_bytes(), &name[2..]].concat().into();
         match value {
-            Some(value) if is_of_counts => pool.put_counts(name, &renumbered(&value, indexes)),
-            Some(value) => pool.tx.put(name, value),
-            None => pool.tx.delete(name),
+            Some(value) if is_of_counts => bucket.put_counts(name, &renumbered(&value, indexes)),
+            Some(value) => bucket.tx.put(name, value),
+            None => bucket.tx.delete(name),
         }
-        pool.tx.work(1).await;
+        bucket.tx.work(1).await;
     }
     Ok(())
 }
 
 /// The counts of an index that the table no longer has are left out.
-fn renumbered(record: &[u8], indexes: &[(Number, Number)]) -> Counts {
+fn renumbered(record: &[u8], indexes: &[(TableNumber, TableNumber)]) -> Counts {
     let new = |(scope, count)| match scope {
         Some(Scope::Global(former)) => Some((Some(Scope::Global(indexes.iter().find(|it| it.0 == former)?.1)), count)),
         other => Some((other, count)),
@@ -231,48 +235,48 @@ fn renumbered(record: &[u8], indexes: &[(Number, Number)]) -> Counts {
     )
 }
 
-async fn install(pool: &Pool) -> Result<()> {
-    for (name, staged) in all_staged(pool).await? {
-        pool.tx.delete(name);
+async fn install(bucket: &Bucket) -> Result<()> {
+    for (name, staged) in all_staged(bucket).await? {
+        bucket.tx.delete(name);
         let Some(mut table) = staged.table else { continue };
-        if let Some(mut old) = replaced(pool, &table.name, staged.replaces).await? {
-            delete::remove(pool, &mut old).await?;
+        if let Some(mut old) = replaced(bucket, &table.name, staged.replaces).await? {
+            delete::remove(bucket, &mut old).await?;
         }
         // Chores and expiry records belong to the pool, and have not come along.
         for at in 0..table.indexes.len() {
             if let (Scope::Global(number), true) = (table.indexes[at].scope, table.indexes[at].is_backfilling) {
-                table.indexes[at].is_backfilling = tasks::backfill_index(pool, &table, number).await;
+                table.indexes[at].is_backfilling = tasks::backfill_index(bucket, &table, number).await;
             }
         }
         table.former_ttls.clear();
         if table.ttl.is_some() {
-            tasks::backfill_expiries(pool, &mut table).await;
+            tasks::backfill_expiries(bucket, &mut table).await;
         }
         if let Some(stream) = table.stream.take().filter(|stream| stream.topic.is_some()) {
-            let region = Settings::read(pool, &table).await?.region;
-            streams::enable(pool, &mut table, stream.view, &region).await?;
+            let region = Settings::read(bucket, &table).await?.region;
+            streams::enable(bucket, &mut table, stream.view, &region).await?;
         }
-        pool.put_schema(&table);
+        bucket.put_schema(&table);
     }
     Ok(())
 }
 
-async fn discard(pool: &Pool) -> Result<()> {
-    for (name, staged) in all_staged(pool).await? {
-        pool.tx.delete(name);
-        numbers::give_up(pool, staged.number, Vec::new()).await?;
+async fn discard(bucket: &Bucket) -> Result<()> {
+    for (name, staged) in all_staged(bucket).await? {
+        bucket.tx.delete(name);
+        numbers::mark_dropped(bucket, staged.number, Vec::new()).await?;
     }
     Ok(())
 }
 
-async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
-    let end = names::bounds(&names::space(names::POOL, names::RESTORE)).1;
+async fn all_staged(bucket: &Bucket) -> Result<Vec<(Name, Staged)>> {
+    let end = names::bounds(&names::space(names::SYSTEM, names::RESTORE)).end;
     let (mut walk, mut all) = (Walk::new(names::after(&name_of(None)), end, 100), Vec::new());
-    while let Some((name, record)) = walk.next(&pool.tx).await {
+    while let Some((name, record)) = walk.next(&bucket.tx).await {
         let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
         // Only the first group has these records, and its rescue may have lost that they were installed or discarded.
-        if pool.tx.is_split() && !numbers::is_staged(pool, staged.number).await? {
-            pool.tx.delete(name);
+        if bucket.tx.is_split() && !numbers::is_staged(bucket, staged.number).await? {
+            bucket.tx.delete(name);
         } else {
             all.push((name, staged));
         }
@@ -280,22 +284,23 @@ async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
     Ok(all)
 }
 
-fn name_of(former: Option<Number>) -> Name {
+fn name_of(former: Option<TableNumber>) -> Name {
     let rest = former.map(|number| number.0.to_be_bytes());
     names::at(
-        names::POOL,
+        names::SYSTEM,
         names::RESTORE,
-        Place::default(),
+        HashPrefix::default(),
         rest.as_ref().map_or(&[], |rest| rest),
     )
 }
 
-async fn read<T: DeserializeOwned>(pool: &Pool, name: &Name) -> Result<Option<T>> {
-    let record = pool.tx.get(name).await;
+async fn read<T: DeserializeOwned>(bucket: &Bucket, name: &Name) -> Result<Option<T>> {
+    let record = bucket.tx.get(name).await;
     (record.map(|record| serde_json::from_slice(&record).map_err(|_| damaged()))).transpose()
 }
 
-fn write(pool: &Pool, name: Name, value: &impl Serialize) {
-    pool.tx
+fn write(bucket: &Bucket, name: Name, value: &impl Serialize) {
+    bucket
+        .tx
         .put(name, serde_json::to_vec(value).expect("it has no maps").into());
 }

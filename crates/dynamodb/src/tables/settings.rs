@@ -9,7 +9,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
 use crate::protocol::json::Json;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names;
 use crate::storage::schema::Table;
 use crate::tables::messages;
@@ -46,17 +46,17 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) async fn read(pool: &Pool, table: &Table) -> Result<Self> {
-        let record = pool.tx.get(&names::settings(table.number)).await;
+    pub(super) async fn read(bucket: &Bucket, table: &Table) -> Result<Self> {
+        let record = bucket.tx.get(&names::settings(table.number)).await;
         serde_json::from_slice(&record.ok_or_else(damaged)?).map_err(|_| damaged())
     }
 
-    pub(super) fn write(&self, pool: &Pool, table: &Table) -> Result<()> {
+    pub(super) fn write(&self, bucket: &Bucket, table: &Table) -> Result<()> {
         let record = serde_json::to_vec(self).expect("the keys of its maps are text");
         if record.len() > RECORD_BYTES_MAX {
             return Err(messages::malformed());
         }
-        pool.tx.put(names::settings(table.number), record.into());
+        bucket.tx.put(names::settings(table.number), record.into());
         Ok(())
     }
 }

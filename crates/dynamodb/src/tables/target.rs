@@ -3,7 +3,7 @@
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::schema::Table;
 use crate::tables::messages;
 use crate::validation::arn;
@@ -42,7 +42,7 @@ pub(super) fn need(access: Access, table: &str) -> Vec<Need> {
 }
 
 /// A copy of the schema, to change.
-pub(super) async fn existing(pool: &Pool, name: &str) -> Result<Table> {
-    let table = pool.find(name).await?.ok_or_else(|| messages::no_table(name))?;
+pub(super) async fn existing(bucket: &Bucket, name: &str) -> Result<Table> {
+    let table = bucket.find(name).await?.ok_or_else(|| messages::no_table(name))?;
     Ok(Table::clone(&table))
 }

@@ -41,13 +41,13 @@ impl Billing {
 
 /// What a request asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct RequestedThroughput {
     pub provisioned: Option<[i64; 2]>,
     maximum: [Option<i64>; 2],
     warm: [Option<i64>; 2],
 }
 
-impl Asked {
+impl RequestedThroughput {
     pub(super) fn of(request: &Json<'_>) -> Self {
         let pair = |member: &str, names: [&str; 2]| names.map(|name| request.get(member)?.integer(name));
         let [read, write] = pair("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"]);
@@ -83,14 +83,20 @@ pub(super) struct Throughput {
 
 impl Throughput {
     /// Of a new table or index.
-    pub(super) fn new(asked: &Asked, billing: Billing, index: Option<&str>) -> Result<Self> {
+    pub(super) fn new(asked: &RequestedThroughput, billing: Billing, index: Option<&str>) -> Result<Self> {
         let mut throughput = Self::default();
         throughput.change(asked, billing, index, 0)?;
         Ok(throughput)
     }
 
     /// `billing` is the mode from now on. The caller has checked that units are provisioned in that mode alone.
-    pub(super) fn change(&mut self, asked: &Asked, billing: Billing, index: Option<&str>, now_ms: u64) -> Result<()> {
+    pub(super) fn change(
+        &mut self,
+        asked: &RequestedThroughput,
+        billing: Billing,
+        index: Option<&str>,
+        now_ms: u64,
+    ) -> Result<()> {
         let is_new = self.warm == [0, 0];
         if let Some(units) = asked.provisioned {
             self.provision(units, index, now_ms)?;

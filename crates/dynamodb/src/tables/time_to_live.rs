@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::sweep::tasks;
 use crate::tables::definition::is_attribute_name;
 use crate::tables::messages;
@@ -33,7 +33,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<UpdateTimeToLive> {
     Ok(update)
 }
 
-impl Task for UpdateTimeToLive {
+impl Command for UpdateTimeToLive {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -42,8 +42,8 @@ impl Task for UpdateTimeToLive {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let mut table = existing(pool, &self.table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut table = existing(bucket, &self.table).await?;
         table.former_ttls.retain(|former| *former != self.attribute);
         match (table.ttl.take(), self.is_enabled) {
             _ if !is_attribute_name(&self.attribute) => return Err(messages::malformed()),
@@ -54,8 +54,8 @@ impl Task for UpdateTimeToLive {
             (None, true) => table.ttl = Some(self.attribute.clone()),
             (Some(current), false) => table.former_ttls.push(current),
         }
-        tasks::backfill_expiries(pool, &mut table).await;
-        pool.put_schema(&table);
+        tasks::backfill_expiries(bucket, &mut table).await;
+        bucket.put_schema(&table);
         let asked = Reply::new().with("AttributeName", &self.attribute);
         Ok(Reply::new().with("TimeToLiveSpecification", asked.with("Enabled", self.is_enabled)))
     }

@@ -3,30 +3,30 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::limits::GLOBAL_INDEXES_MAX;
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Slot};
-use crate::storage::schema::{Index, Scope, Table, View};
+use crate::storage::schema::{Index, Scope, StreamView, Table};
 use crate::streams;
 use crate::sweep::tasks;
 use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
 use crate::tables::description::Description;
 use crate::tables::settings::{Options, Settings};
 use crate::tables::target::{existing, need, table_name};
-use crate::tables::throughput::{Asked, Billing, Throughput};
+use crate::tables::throughput::{Billing, RequestedThroughput, Throughput};
 use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTable {
     table: String,
     billing: Option<Billing>,
-    throughput: Asked,
-    index_throughputs: Vec<(String, Asked)>,
+    throughput: RequestedThroughput,
+    index_throughputs: Vec<(String, RequestedThroughput)>,
     index_change: Option<IndexChange>,
     options: Options,
     disables_stream: bool,
@@ -35,7 +35,7 @@ pub(crate) struct UpdateTable {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateWithStream {
     update: UpdateTable,
-    view: View,
+    view: StreamView,
 }
 
 /// A compiled UpdateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
@@ -51,11 +51,11 @@ enum IndexChange {
 }
 
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Update> {
-    let view = View::of(request)?;
+    let view = StreamView::of(request)?;
     let mut update = UpdateTable {
         table: table_name(request)?,
         billing: Billing::of(request),
-        throughput: Asked::of(request),
+        throughput: RequestedThroughput::of(request),
         index_throughputs: Vec::new(),
         index_change: None,
         options: Options::of(request, caller)?,
@@ -120,7 +120,9 @@ impl UpdateTable {
         for (kind, action) in actions {
             let name = index_name(action);
             match kind {
-                "Update" => self.index_throughputs.push((name.into(), Asked::of(action))),
+                "Update" => self
+                    .index_throughputs
+                    .push((name.into(), RequestedThroughput::of(action))),
                 _ if self.index_change.is_some() => return Err(messages::one_index_at_a_time()),
                 "Delete" => self.index_change = Some(IndexChange::Delete(name.into())),
                 _ if definitions.0.is_empty() => return Err(messages::no_definitions(name)),
@@ -151,7 +153,7 @@ impl UpdateTable {
             asked.check_bounds().map_err(|_| messages::index_update_blocked())?;
             let throughput = settings.index_throughputs.get_mut(name);
             let throughput = throughput.ok_or_else(|| no_global_index(table, "update", name))?;
-            let is_empty = *asked == Asked::default() && !is_switch;
+            let is_empty = *asked == RequestedThroughput::default() && !is_switch;
             match billing {
                 Billing::OnDemand if is_empty || asked.provisioned.is_some() => {
                     return Err(messages::updated_index_provisioned_on_demand(name));
@@ -163,7 +165,7 @@ impl UpdateTable {
         let mut unprovisioned = Vec::new();
         for (name, throughput) in &mut settings.index_throughputs {
             match billing {
-                Billing::OnDemand => throughput.change(&Asked::default(), billing, Some(name), now_ms)?,
+                Billing::OnDemand => throughput.change(&RequestedThroughput::default(), billing, Some(name), now_ms)?,
                 Billing::Provisioned if throughput.provisioned.is_some() || self.deleted() == Some(name) => {}
                 Billing::Provisioned => unprovisioned.push(name.as_str()),
             }
@@ -190,7 +192,7 @@ impl UpdateTable {
     }
 }
 
-impl Task for UpdateTable {
+impl Command for UpdateTable {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -199,12 +201,12 @@ impl Task for UpdateTable {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.update(pool, None).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.update(bucket, None).await
     }
 }
 
-impl Task for UpdateWithStream {
+impl Command for UpdateWithStream {
     fn needs(&self) -> Vec<Need> {
         self.update.needs()
     }
@@ -213,19 +215,19 @@ impl Task for UpdateWithStream {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.update.update(pool, Some(self.view)).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.update.update(bucket, Some(self.view)).await
     }
 }
 
 impl UpdateTable {
-    async fn update(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
-        let (mut table, now_ms) = (existing(pool, &self.table).await?, pool.tx.moment().wall_ms);
-        let mut settings = Settings::read(pool, &table).await?;
+    async fn update(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
+        let (mut table, now_ms) = (existing(bucket, &self.table).await?, bucket.tx.moment().wall_ms);
+        let mut settings = Settings::read(bucket, &table).await?;
         match (view, self.disables_stream) {
-            (Some(view), _) => streams::enable(pool, &mut table, view, &settings.region).await?,
+            (Some(view), _) => streams::enable(bucket, &mut table, view, &settings.region).await?,
             (None, true) if table.stream_topic().is_none() => return Err(messages::no_stream(&table.name)),
-            (None, true) => streams::disable(pool, &mut table).await?,
+            (None, true) => streams::disable(bucket, &mut table).await?,
             (None, false) => {}
         }
         if self.options.ends_encryption() && settings.encryption_key.is_none() {
@@ -238,24 +240,24 @@ impl UpdateTable {
             settings.class_changed_ms = Some(now_ms);
         }
         if let Some(IndexChange::Create(index)) = &self.index_change {
-            add_index(pool, &mut table, &mut settings, index).await?;
+            add_index(bucket, &mut table, &mut settings, index).await?;
         }
-        let mut description = Description::new(pool, &table, &settings, pool.counts(&table).await);
+        let mut description = Description::new(bucket, &table, &settings, bucket.counts(&table).await);
         description.changed = self.index_change.as_ref().map(|change| match change {
             IndexChange::Create(index) => (&*index.name, "CREATING"),
             IndexChange::Delete(name) => (&**name, "DELETING"),
         });
         let reply = Reply::new().with("TableDescription", description.whole(self.status()));
         if let Some(name) = self.deleted() {
-            delete_index(pool, &mut table, &mut settings, name).await?;
+            delete_index(bucket, &mut table, &mut settings, name).await?;
         }
-        pool.put_schema(&table);
-        settings.write(pool, &table)?;
+        bucket.put_schema(&table);
+        settings.write(bucket, &table)?;
         Ok(reply)
     }
 }
 
-async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, index: &NewIndex) -> Result<()> {
+async fn add_index(bucket: &Bucket, table: &mut Table, settings: &mut Settings, index: &NewIndex) -> Result<()> {
     let name = &index.name;
     if table.index(name).is_some() {
         return Err(messages::index_exists());
@@ -270,9 +272,9 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     }
     let throughput = Throughput::new(&index.throughput, settings.billing, Some(name))?;
     settings.index_throughputs.insert(name.clone(), throughput);
-    pool.check_space()?;
-    let number = numbers::take(pool, &table.name).await?;
-    let is_backfilling = tasks::backfill_index(pool, table, number).await;
+    bucket.check_space()?;
+    let number = numbers::take(bucket, &table.name).await?;
+    let is_backfilling = tasks::backfill_index(bucket, table, number).await;
     table.indexes.push(Index {
         is_backfilling,
         ..index.in_scope(Scope::Global(number))
@@ -280,15 +282,15 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     check_schema(table)
 }
 
-async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, name: &str) -> Result<()> {
+async fn delete_index(bucket: &Bucket, table: &mut Table, settings: &mut Settings, name: &str) -> Result<()> {
     let found = table.global_indexes().find(|(_, index)| index.name == name);
     let (number, _) = found.ok_or_else(|| no_global_index(table, "delete", name))?;
     table.indexes.retain(|index| index.name != name);
     settings.index_throughputs.remove(name);
-    let mut counts = pool.take_counts(table).await;
+    let mut counts = bucket.take_counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
-    pool.put_counts(names::counts(table.number, Slot(0)), &counts);
-    numbers::give_up(pool, number, Vec::new()).await
+    bucket.put_counts(names::counts(table.number, Slot(0)), &counts);
+    numbers::mark_dropped(bucket, number, Vec::new()).await
 }
 
 fn no_global_index(table: &Table, verb: &str, name: &str) -> Error {

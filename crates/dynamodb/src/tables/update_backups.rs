@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::tables::messages;
 use crate::tables::recovery::{Recovery, describe_backups};
 use crate::tables::settings::Settings;
@@ -38,7 +38,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<UpdateB
     Ok(update)
 }
 
-impl Task for UpdateBackups {
+impl Command for UpdateBackups {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -47,16 +47,16 @@ impl Task for UpdateBackups {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = pool.find(&self.table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = bucket.find(&self.table).await?;
         let table = table.ok_or_else(|| messages::no_table_to_back_up(&self.table))?;
-        let (mut settings, now_ms) = (Settings::read(pool, &table).await?, pool.tx.moment().wall_ms);
+        let (mut settings, now_ms) = (Settings::read(bucket, &table).await?, bucket.tx.moment().wall_ms);
         let old = settings.recovery;
         settings.recovery = self.is_enabled.then(|| Recovery {
             since_ms: old.map_or(now_ms, |old| old.since_ms),
             days: self.days.or(old.map(|old| old.days)).unwrap_or(RECOVERY_DAYS),
         });
-        settings.write(pool, &table)?;
+        settings.write(bucket, &table)?;
         Ok(describe_backups(settings.recovery, now_ms))
     }
 }

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Caller, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::tables::messages;
 use crate::tables::policy::{Policy, checked};
 use crate::tables::settings::Settings;
@@ -44,7 +44,7 @@ fn update(request: &Json<'_>, caller: &Caller<'_>, text: Option<&str>) -> Result
     Ok(update)
 }
 
-impl Task for UpdatePolicy {
+impl Command for UpdatePolicy {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.resource.table)
     }
@@ -53,9 +53,9 @@ impl Task for UpdatePolicy {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = existing(pool, &self.resource.table).await?;
-        let mut settings = Settings::read(pool, &table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = existing(bucket, &self.resource.table).await?;
+        let mut settings = Settings::read(bucket, &table).await?;
         let old = settings.policy.take();
         let revision = old.as_ref().map(|old| old.revision.to_string());
         match (self.expected_revision.as_deref(), &revision) {
@@ -67,9 +67,9 @@ impl Task for UpdatePolicy {
         }
         settings.policy = self.text.as_ref().map(|text| match &old {
             Some(old) if old.text == *text => old.clone(),
-            old => Policy::new(text, old.as_ref(), pool.tx.moment().wall_ms),
+            old => Policy::new(text, old.as_ref(), bucket.tx.moment().wall_ms),
         });
-        settings.write(pool, &table)?;
+        settings.write(bucket, &table)?;
         let new = settings.policy.map(|new| new.revision.to_string());
         Ok(Reply::new().with_some("RevisionId", new.or(revision)))
     }

@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Mode, Task};
+use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::job_errors;
 use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::tables::messages;
 use crate::tables::settings::Settings;
 use crate::tables::tags::Tags;
@@ -17,11 +17,11 @@ use crate::tables::target::{Resource, need};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTags {
     resource: Resource,
-    change: Change,
+    change: TagChange,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-enum Change {
+enum TagChange {
     Add(Tags),
     Remove(Vec<String>),
 }
@@ -31,7 +31,7 @@ pub(super) fn tag(request: &Json<'_>) -> Result<UpdateTags> {
     if tags.0.is_empty() {
         return Err(messages::no_tags());
     }
-    let change = Change::Add(tags);
+    let change = TagChange::Add(tags);
     Ok(UpdateTags { resource, change })
 }
 
@@ -40,11 +40,11 @@ pub(super) fn untag(request: &Json<'_>) -> Result<UpdateTags> {
     if keys.is_empty() {
         return Err(messages::no_tag_keys());
     }
-    let change = Change::Remove(keys.iter().filter_map(Json::as_text).map(String::from).collect());
+    let change = TagChange::Remove(keys.iter().filter_map(Json::as_text).map(String::from).collect());
     Ok(UpdateTags { resource, change })
 }
 
-impl Task for UpdateTags {
+impl Command for UpdateTags {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.resource.table)
     }
@@ -53,26 +53,26 @@ impl Task for UpdateTags {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = pool.find(&self.resource.table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let table = bucket.find(&self.resource.table).await?;
         let table = table.ok_or_else(|| match self.change {
-            Change::Add(_) => messages::no_resource(&self.resource.arn),
-            Change::Remove(_) => job_errors::no_table(),
+            TagChange::Add(_) => messages::no_resource(&self.resource.arn),
+            TagChange::Remove(_) => job_errors::no_table(),
         })?;
-        let mut settings = Settings::read(pool, &table).await?;
+        let mut settings = Settings::read(bucket, &table).await?;
         match &self.change {
-            Change::Add(tags) => {
-                pool.check_space()?;
+            TagChange::Add(tags) => {
+                bucket.check_space()?;
                 settings.tags.add(tags)?;
             }
-            Change::Remove(keys) => {
+            TagChange::Remove(keys) => {
                 for key in keys {
                     settings.tags.0.retain(|(known, _)| known != key);
-                    pool.tx.work(1).await;
+                    bucket.tx.work(1).await;
                 }
             }
         }
-        settings.write(pool, &table)?;
+        settings.write(bucket, &table)?;
         Ok(Reply::new())
     }
 }

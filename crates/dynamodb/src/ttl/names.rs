@@ -8,15 +8,24 @@ use torc_txn::Name;
 
 use crate::storage::names::{self, Slot};
 
+/// What the name of an expiry record says.
+#[derive(Default)]
+pub(crate) struct Expiry<'a> {
+    pub second: u64,
+    /// The name of the item.
+    pub item: &'a [u8],
+}
+
 pub(crate) fn record_name(slot: Slot, second: u64, item: &[u8]) -> Name {
     let rest = [&second.to_be_bytes(), item].concat();
-    names::at(names::POOL, names::EXPIRIES, slot.place(), &rest)
+    names::at(names::SYSTEM, names::EXPIRIES, slot.hash_prefix(), &rest)
 }
 
 /// The second and the item's name in the name of a record.
-pub(crate) fn split(record: &[u8]) -> Option<(u64, &[u8])> {
+pub(crate) fn split(record: &[u8]) -> Option<Expiry<'_>> {
     let (second, item) = names::rest(record).split_first_chunk()?;
-    Some((u64::from_be_bytes(*second), item))
+    let second = u64::from_be_bytes(*second);
+    Some(Expiry { second, item })
 }
 
 pub(crate) fn slot_end(slot: Slot) -> Name {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use torc_txn::Name;
 
-use crate::storage::bucket::Pool;
+use crate::storage::bucket::Bucket;
 use crate::storage::names::Slot;
 use crate::storage::schema::Table;
 use crate::ttl::names::record_name;
@@ -11,33 +11,33 @@ use crate::ttl::schedule;
 use crate::value::{Item, Number, Value};
 
 /// Keeps the item's expiry record in step with a write.
-pub(crate) fn on_write(pool: &Pool, table: &Table, name: &Name, old: Option<&Item>, new: Option<&Item>) {
+pub(crate) fn on_write(bucket: &Bucket, table: &Table, name: &Name, old: Option<&Item>, new: Option<&Item>) {
     let current = |item: Option<&Item>| second_of(item?, table.ttl.as_ref()?);
     if table.former_ttls.is_empty() && current(old) == current(new) {
         return;
     }
     if let Some(old) = old {
-        forget(pool, table.ttl_attributes(), name, old);
+        forget(bucket, table.ttl_attributes(), name, old);
     }
     if let Some(new) = new {
-        remember(pool, table, name, new);
+        remember(bucket, table, name, new);
     }
 }
 
 /// Deletes the records that the item would have by these attributes.
-pub(crate) fn forget<'a>(pool: &Pool, attributes: impl IntoIterator<Item = &'a String>, name: &Name, item: &Item) {
+pub(crate) fn forget<'a>(bucket: &Bucket, attributes: impl IntoIterator<Item = &'a String>, name: &Name, item: &Item) {
     for second in attributes
         .into_iter()
         .filter_map(|attribute| second_of(item, attribute))
     {
-        pool.tx.delete(record_name(Slot::of(name), second, name));
+        bucket.tx.delete(record_name(Slot::of(name), second, name));
     }
 }
 
-pub(crate) fn remember(pool: &Pool, table: &Table, name: &Name, item: &Item) {
+pub(crate) fn remember(bucket: &Bucket, table: &Table, name: &Name, item: &Item) {
     if let Some(second) = table.ttl.as_ref().and_then(|attribute| second_of(item, attribute)) {
-        pool.tx.put(record_name(Slot::of(name), second, name), Bytes::new());
-        schedule::on_record(pool, Slot::of(name), second);
+        bucket.tx.put(record_name(Slot::of(name), second, name), Bytes::new());
+        schedule::on_record(bucket, Slot::of(name), second);
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::{Moment, Name};
 
-use crate::storage::bucket::Pool;
-use crate::storage::names::{self, Slot};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, Slot};
 use crate::storage::sweeping::{RETRY_MS, TURN_ITEMS, page};
 use crate::ttl::names::{slot_end, split};
 
@@ -18,18 +18,29 @@ pub(crate) const PAGE_RECORDS: u32 = 16;
 const SEARCH_PAGES: usize = 64;
 
 /// A second and an item's name, which may be empty: a position among the records of a slot.
-pub(crate) type Position = (u64, Name);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ExpiryCursor {
+    pub second: u64,
+    pub item: Name,
+}
+
+impl ExpiryCursor {
+    fn start_of(second: u64) -> Self {
+        let item = Name::new();
+        Self { second, item }
+    }
+}
 
 /// Every record is at or above its slot's position in `firsts` or `put_off`, or has not been searched for yet.
 #[derive(Default)]
-pub(crate) struct Schedule {
-    firsts: BTreeMap<Slot, Position>,
+pub(crate) struct ExpirySchedule {
+    firsts: BTreeMap<Slot, ExpiryCursor>,
     /// The same, by their seconds.
     queue: BTreeSet<(u64, Slot)>,
     /// The slot that a turn is in. The next turn finds it here only after an abort.
     pub visiting: Option<(Slot, u64)>,
     /// The first second of each slot whose work was aborted, or has met damage, and when to try them again.
-    put_off: BTreeMap<Slot, u64>,
+    postponed: BTreeMap<Slot, u64>,
     retry_ms: Option<u64>,
     /// Where a new leader's search goes on; empty at first.
     search_from: Name,
@@ -41,14 +52,14 @@ pub(crate) struct Schedule {
     behind_since_ms: Option<u64>,
 }
 
-impl Schedule {
-    pub(crate) fn note(&mut self, slot: Slot, position: Position) {
+impl ExpirySchedule {
+    pub(crate) fn note(&mut self, slot: Slot, position: ExpiryCursor) {
         if self.firsts.get(&slot).is_some_and(|first| *first <= position) {
             return;
         }
-        let second = position.0;
-        if let Some((later, _)) = self.firsts.insert(slot, position) {
-            self.queue.remove(&(later, slot));
+        let second = position.second;
+        if let Some(later) = self.firsts.insert(slot, position) {
+            self.queue.remove(&(later.second, slot));
         }
         self.queue.insert((second, slot));
     }
@@ -64,7 +75,7 @@ impl Schedule {
             .first()
             .map(|(second, _)| second)
             .into_iter()
-            .chain(self.put_off.values());
+            .chain(self.postponed.values());
         let first = seconds.min().map(|second| second.saturating_mul(1_000));
         let since_ms = self.behind_since_ms.take().unwrap_or(moment.time_ms);
         let lag_ms = moment.wall_ms.checked_sub(first?)?;
@@ -72,53 +83,53 @@ impl Schedule {
         Some(lag_ms.min(moment.time_ms.saturating_sub(since_ms)))
     }
 
-    pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, Position)> {
+    pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, ExpiryCursor)> {
         let (second, slot) = self.is_due(now).then(|| self.queue.pop_first())??;
         self.visiting = Some((slot, second));
         self.firsts.remove_entry(&slot)
     }
 
-    pub(crate) fn put_off(&mut self, slot: Slot, second: u64, until_ms: u64) {
-        let first = self.put_off.entry(slot).or_insert(second);
+    pub(crate) fn postpone(&mut self, slot: Slot, second: u64, until_ms: u64) {
+        let first = self.postponed.entry(slot).or_insert(second);
         *first = second.min(*first);
         self.retry_ms = Some(self.retry_ms.unwrap_or(u64::MAX).min(until_ms));
     }
 
     pub(crate) fn recover(&mut self, now_ms: u64) {
         if let Some((slot, second)) = self.visiting.take() {
-            self.put_off(slot, second, now_ms + RETRY_MS);
+            self.postpone(slot, second, now_ms + RETRY_MS);
         }
         if self.retry_ms.take_if(|retry_ms| *retry_ms <= now_ms).is_some() {
-            for (slot, second) in std::mem::take(&mut self.put_off) {
-                self.note(slot, (second, Name::new()));
+            for (slot, second) in std::mem::take(&mut self.postponed) {
+                self.note(slot, ExpiryCursor::start_of(second));
             }
         }
     }
 }
 
 /// A job has written an expiry record. If that is taken back, the sweep looks in vain once.
-pub(crate) fn on_record(pool: &Pool, slot: Slot, second: u64) {
-    let schedule = pool.tx.memo::<RefCell<Schedule>>();
+pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
+    let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
     let mut schedule = schedule.borrow_mut();
-    schedule.note(slot, (second, Name::new()));
+    schedule.note(slot, ExpiryCursor::start_of(second));
     schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
 }
 
 /// Looks for the first records that earlier leaders have left; true if there may be more.
-pub(crate) async fn search(pool: &Pool, schedule: &RefCell<Schedule>) -> bool {
-    let now_ms = pool.tx.moment().time_ms;
+pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> bool {
+    let now_ms = bucket.tx.moment().time_ms;
     for _ in 0..SEARCH_PAGES {
         if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
             return false;
         }
         schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
-        let (start, end) = names::bounds(&names::space(names::POOL, names::EXPIRIES));
+        let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::EXPIRIES));
         let start = start.max(schedule.borrow().search_from.clone());
-        let page = page(pool, start, end, PAGE_RECORDS).await;
+        let page = page(bucket, start, end, PAGE_RECORDS).await;
         let mut schedule = schedule.borrow_mut();
         for (name, _) in &page.records {
-            let second = split(name).map_or(0, |(second, _)| second);
-            schedule.note(Slot::of(name), (second, Name::new()));
+            let second = split(name).map_or(0, |expiry| expiry.second);
+            schedule.note(Slot::of(name), ExpiryCursor::start_of(second));
         }
         let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
         (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);

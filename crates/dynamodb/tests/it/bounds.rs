@@ -1,7 +1,7 @@
 //! What one request may cost the leader: the size of its job, its work, and its pauses.
 
 use serde_json::{Map, Value, json};
-use torc_dynamodb::{DynamoDb, Operation, Plan, Response};
+use torc_dynamodb::{DynamoDb, Operation, RequestPlan, Response};
 use torc_txn::{Ending, Job, Languages};
 
 use crate::harness::{CALLER, Db};
@@ -13,7 +13,7 @@ const TOO_MUCH_WORK: &str = "ValidationException: The request needs more than 10
 fn job(operation: &str, request: &Value) -> Job {
     let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
     match operation.plan(request.to_string().as_bytes(), &CALLER) {
-        Ok(Plan::Call(call)) => call.job,
+        Ok(RequestPlan::Call(call)) => call.job,
         other => panic!("{other:?}"),
     }
 }
@@ -34,9 +34,9 @@ fn searches(count: usize, name: &str, value: &str) -> String {
 }
 
 fn pauses(db: &mut Db, operation: &str, request: &Value) -> usize {
-    let before = db.pool.0.pauses;
+    let before = db.bucket.0.pauses;
     db.send(operation, request, &CALLER);
-    db.pool.0.pauses - before
+    db.bucket.0.pauses - before
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
         let job = Languages::default()
             .with(DynamoDb)
             .check(Job::from_bytes(bytes).unwrap());
-        let Ending::Answered(replies) = db.pool.0.call(&job.unwrap()).ending else {
+        let Ending::Answered(replies) = db.bucket.0.call(&job.unwrap()).ending else {
             panic!("an answer");
         };
         assert_eq!((Response::of(&replies).status, &db.records()), (503, &before));

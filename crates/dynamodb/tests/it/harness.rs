@@ -14,7 +14,7 @@ pub const CALLER: Caller<'static> = Caller {
 
 #[derive(Default)]
 pub struct Db {
-    pub pool: InMemory,
+    pub bucket: InMemory,
 }
 
 impl Db {
@@ -25,7 +25,7 @@ impl Db {
             "DynamoDB{}_20120810.{operation}",
             if is_of_streams { "Streams" } else { "" }
         );
-        let response = self.pool.request(&target, request.to_string().as_bytes(), caller);
+        let response = self.bucket.request(&target, request.to_string().as_bytes(), caller);
         let body = (!response.body.is_empty()).then(|| serde_json::from_slice(&response.body).expect("JSON"));
         (response.status, body.unwrap_or_default())
     }

@@ -90,7 +90,7 @@ fn an_item_is_put_read_replaced_and_deleted() {
     );
     let put = json!({"TableName": "plain", "Item": item, "ReturnValues": "ALL_OLD"});
     assert_eq!(db.ok("PutItem", put.clone()), json!({}));
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     assert_eq!(get(&mut db, "a"), item);
     let mut projected = |paths| {
         let request = json!({"TableName": "plain", "Key": key("a"), "ProjectionExpression": paths});
@@ -304,7 +304,7 @@ fn only_a_table_with_a_local_index_has_collection_metrics() {
 fn a_full_disk_refuses_what_adds_data_and_takes_deletions() {
     let mut db = db();
     put(&mut db, sized("a", 10));
-    db.pool.0.moment.is_full = true;
+    db.bucket.0.moment.is_full = true;
     let (put, named) = (
         json!({"TableName": "plain", "Item": key("b")}),
         json!({"TableName": "plain", "Key": key("a")}),
@@ -331,15 +331,15 @@ fn a_write_that_is_aborted_at_any_step_leaves_nothing() {
 fn a_read_needs_the_schema_and_the_item_and_nothing_else() {
     let mut db = db();
     put(&mut db, key("a"));
-    let before = db.pool.0.reads;
+    let before = db.bucket.0.reads;
     get(&mut db, "a");
-    assert_eq!(db.pool.0.reads - before, 2);
+    assert_eq!(db.bucket.0.reads - before, 2);
 }
 
 impl Db {
     /// The pool's records but for the database's own.
     pub fn records(&self) -> Vec<(torc_txn::Name, bytes::Bytes)> {
-        let Memory { records, .. } = &self.pool.0;
+        let Memory { records, .. } = &self.bucket.0;
         let own = records.iter().filter(|(name, _)| !name.starts_with(&[0, 0]));
         own.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
@@ -348,7 +348,7 @@ impl Db {
     pub fn send_with_aborts(&mut self, operation: &str, request: &Value, caller: &torc_dynamodb::Caller<'_>) -> usize {
         let (before, mut steps) = (self.records(), 0);
         loop {
-            self.pool.0.abort_after = Some(steps + 1);
+            self.bucket.0.abort_after = Some(steps + 1);
             match self.send(operation, request, caller) {
                 (200, _) => return steps,
                 (status, _) => assert_eq!((status, &self.records()), (503, &before), "after {steps} steps"),

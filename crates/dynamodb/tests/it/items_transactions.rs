@@ -1,7 +1,7 @@
 //! TransactGetItems and TransactWriteItems.
 
 use serde_json::{Value, json};
-use torc_dynamodb::{Access, Caller, Operation, Plan};
+use torc_dynamodb::{Access, Caller, Operation, RequestPlan};
 
 use crate::harness::{CALLER, Db};
 use crate::items::{db, get, increment, key, put, sized, with};
@@ -128,7 +128,7 @@ fn a_transaction_reads_4_mib_at_most() {
 fn a_full_disk_refuses_a_transaction_instead_of_cancelling_it() {
     let mut db = db();
     put(&mut db, key("old"));
-    db.pool.0.moment.is_full = true;
+    db.bucket.0.moment.is_full = true;
     let delete = json!({"Delete": {"TableName": "plain", "Key": key("old")}});
     let both = json!({"TransactItems": [delete, putting(key("a"))]});
     assert_eq!(db.send("TransactWriteItems", &both, &CALLER).0, 503);
@@ -142,9 +142,9 @@ fn a_token_applies_its_transaction_once_for_ten_minutes_and_for_one_access_key()
     let rest = json!({"ClientRequestToken": "t", "ReturnConsumedCapacity": "TOTAL"});
     let request = |pk| with(json!({"TransactItems": [{"Update": increment(pk)}]}), rest.clone());
     db.ok("TransactWriteItems", request("a"));
-    db.pool.0.change_leader();
-    db.pool.0.pass(599_999);
-    db.pool.0.sweep();
+    db.bucket.0.change_leader();
+    db.bucket.0.pass(599_999);
+    db.bucket.0.sweep();
     let capacity = json!([{"TableName": "plain", "CapacityUnits": 2.0, "ReadCapacityUnits": 2.0}]);
     assert_eq!(db.ok("TransactWriteItems", request("a"))["ConsumedCapacity"], capacity);
     let error = db.error("TransactWriteItems", request("b"));
@@ -153,7 +153,7 @@ fn a_token_applies_its_transaction_once_for_ten_minutes_and_for_one_access_key()
 
     let access_key = "other";
     db.send("TransactWriteItems", &request("a"), &Caller { access_key, ..CALLER });
-    db.pool.0.pass(1);
+    db.bucket.0.pass(1);
     db.ok("TransactWriteItems", request("a"));
     assert_eq!(get(&mut db, "a")["n"]["N"], "3");
 }
@@ -174,7 +174,7 @@ fn a_check_needs_the_grant_to_read_and_a_write_the_grant_to_write() {
     let actions = json!([checking("a", "a = b"), {"Delete": {"TableName": "second", "Key": key("a")}}]);
     let operation = Operation::of_target("DynamoDB_20120810.TransactWriteItems").unwrap();
     let body = json!({"TransactItems": actions}).to_string();
-    let Ok(Plan::Call(call)) = operation.plan(body.as_bytes(), &CALLER) else {
+    let Ok(RequestPlan::Call(call)) = operation.plan(body.as_bytes(), &CALLER) else {
         panic!("a transaction is a call");
     };
     let needs = Vec::from_iter(call.needs.iter().map(|need| (need.access, &*need.table)));

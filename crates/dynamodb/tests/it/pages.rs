@@ -159,21 +159,21 @@ fn a_page_ends_with_the_item_that_fills_a_mebibyte() {
 fn a_query_with_a_limit_reads_only_the_records_that_it_returns() {
     let mut db = filled(100);
     // A store that gives one record at a time shows how many are asked for.
-    db.pool.0.page_records_max = 1;
+    db.bucket.0.page_records_max = 1;
     for (limit, is_forwards) in [(1, true), (1, false), (7, false)] {
-        let before = db.pool.0.reads;
+        let before = db.bucket.0.reads;
         db.ok(
             "Query",
             query("p = :a", json!({"Limit": limit, "ScanIndexForward": is_forwards})),
         );
-        assert_eq!(db.pool.0.reads - before, 1 + limit, "the schema and the items");
+        assert_eq!(db.bucket.0.reads - before, 1 + limit, "the schema and the items");
     }
 }
 
 #[test]
 fn a_page_ends_early_if_the_store_needs_very_many_reads() {
     let mut db = filled(600);
-    db.pool.0.page_records_max = 1;
+    db.bucket.0.page_records_max = 1;
     let page = db.ok("Scan", scan(json!({"Select": "COUNT"})));
     let count = page["Count"].as_i64().unwrap();
     assert!(count < 600 && page["LastEvaluatedKey"] == key("a", count - 1), "{page}");

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use torc_dynamodb::{DynamoDb, Operation, Plan};
+use torc_dynamodb::{DynamoDb, Operation, RequestPlan};
 use torc_txn::{CallId, Database, Direction, Ending, Given, Languages, Page, Step};
 
 use crate::harness::{CALLER, Db};
@@ -45,7 +45,7 @@ fn stored(items: &Items, page_records_max: u32) -> Db {
         global.iter().for_each(|text| item["m"] = s(text));
         put(&mut db, item);
     }
-    db.pool.0.page_records_max = page_records_max;
+    db.bucket.0.page_records_max = page_records_max;
     db
 }
 
@@ -172,12 +172,12 @@ proptest! {
 /// Answers a read as a store does that still has the tombstones of `before`, and passes one name in each scan.
 pub fn read_over_tombstones(db: &Db, before: &[bytes::Bytes], operation: &str, request: &Value) -> Value {
     let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
-    let Ok(Plan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
+    let Ok(RequestPlan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
         panic!("{request}")
     };
     let (mut database, mut given) = (Database::new(Languages::default().with(DynamoDb)), Given::Nothing);
-    let records = &db.pool.0.records;
-    database.begin(CallId::default(), &call.job, db.pool.0.moment);
+    let records = &db.bucket.0.records;
+    database.begin(CallId::default(), &call.job, db.bucket.0.moment);
     for _ in 0..600 {
         given = match database.go_on(given) {
             Step::Get(name) => Given::Record(records.get(&name).cloned()),
@@ -210,7 +210,7 @@ pub fn read_over_tombstones(db: &Db, before: &[bytes::Bytes], operation: &str, r
 pub fn thinned() -> (Db, Vec<bytes::Bytes>) {
     let mut db = filled(0);
     (0..1_200).for_each(|sort| put(&mut db, key("a", sort)));
-    let before = db.pool.0.records.keys().cloned().collect();
+    let before = db.bucket.0.records.keys().cloned().collect();
     for sort in (1..1_100).chain(1_102..1_200) {
         db.ok("DeleteItem", json!({"TableName": "Shop", "Key": key("a", sort)}));
     }

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use torc_dynamodb::{Access, Operation, Plan};
+use torc_dynamodb::{Access, Operation, RequestPlan};
 
 use crate::harness::{CALLER, Db};
 use crate::pages::{filled, key, n, put, s, shop, sort_keys, with};
@@ -238,7 +238,7 @@ fn a_select_gets_across_deleted_records() {
 fn each_statement_needs_the_grant_of_its_table() {
     let plan = |operation: &str, request: Value| {
         let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
-        let Ok(Plan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
+        let Ok(RequestPlan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
             panic!("{request}")
         };
         let needs: Vec<_> = call.needs.into_iter().map(|need| (need.access, need.table)).collect();

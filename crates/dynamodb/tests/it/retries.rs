@@ -28,8 +28,8 @@ fn add(db: &mut Db, id: u32, number: u32) -> Value {
 fn other_attempts_get_the_reply_of_the_one_that_came_first_at_any_leader() {
     let mut db = db();
     assert_eq!([add(&mut db, 1, 1), add(&mut db, 2, 3)], ["1", "2"]);
-    db.pool.0.change_leader();
-    db.pool.0.moment.is_full = true;
+    db.bucket.0.change_leader();
+    db.bucket.0.moment.is_full = true;
     assert_eq!([add(&mut db, 1, 2), add(&mut db, 1, 3)], ["1", "1"]);
     assert_eq!([add(&mut db, 2, 2), add(&mut db, 2, 1)], ["2", "2"]);
     assert_eq!(get(&mut db, "a")["n"]["N"], "2");
@@ -61,9 +61,9 @@ fn a_first_attempt_does_not_apply_after_a_retry_was_refused() {
 #[test]
 fn a_refusal_that_may_pass_is_not_stored() {
     let mut db = db();
-    db.pool.0.moment.is_full = true;
+    db.bucket.0.moment.is_full = true;
     assert_eq!(add(&mut db, 1, 2), Value::Null);
-    db.pool.0.moment.is_full = false;
+    db.bucket.0.moment.is_full = false;
     assert!(db.send_with_aborts("UpdateItem", &increment("a"), &attempt(1, 3)) > 2);
     db.send("UpdateItem", &increment("a"), &attempt(1, 4));
     assert_eq!(get(&mut db, "a")["n"]["N"], "1");
@@ -111,7 +111,7 @@ fn a_retry_does_not_write_to_a_new_table_of_the_same_name_and_key() {
     let mut db = db();
     add(&mut db, 1, 1);
     db.ok("DeleteTable", json!({"TableName": "plain"}));
-    db.pool.0.sweep();
+    db.bucket.0.sweep();
     create(&mut db, "plain", json!({}));
     assert_eq!((add(&mut db, 1, 2), get(&mut db, "a")), (json!("1"), Value::Null));
 }
@@ -120,8 +120,8 @@ fn a_retry_does_not_write_to_a_new_table_of_the_same_name_and_key() {
 fn a_transaction_of_checks_stores_nothing() {
     let mut db = db();
     put(&mut db, with(key("a"), json!({"n": {"N": "1"}})));
-    db.pool.0.moment.is_full = true;
-    let before = db.pool.0.records.clone();
+    db.bucket.0.moment.is_full = true;
+    let before = db.bucket.0.records.clone();
     for (n, status) in [("1", 200), ("2", 400)] {
         let shown = json!({"ReturnValuesOnConditionCheckFailure": "ALL_OLD"});
         let check = json!({"TableName": "plain", "Key": key("a"), "ConditionExpression": "n = :n",
@@ -141,7 +141,7 @@ fn a_transaction_of_checks_stores_nothing() {
             assert_eq!(db.send(operation, &request, &attempt(1, 2)).0, status);
         }
     }
-    assert_eq!(db.pool.0.records, before);
+    assert_eq!(db.bucket.0.records, before);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_retried_batch_names_the_same_unprocessed_items_without_storing_them() {
     let (mut db, request) = wide();
     let first = db.send("BatchWriteItem", &request, &attempt(1, 1));
     assert_eq!(first.1["UnprocessedItems"]["wide"].as_array().unwrap().len(), 3);
-    db.pool.0.moment.limits = torc_txn::JobLimits::LARGE;
+    db.bucket.0.moment.limits = torc_txn::JobLimits::LARGE;
     assert!(db.send("BatchWriteItem", &request, &attempt(1, 2)) == first);
     assert_eq!(stored(&db)[0].1, b"\xe8\x07\x01\x1c\xc8\x01"[..]);
 }
@@ -181,20 +181,20 @@ fn the_record_of_a_plain_write_has_its_items_place_a_time_and_a_number() {
 fn the_sweep_deletes_old_replies_despite_short_pages_aborts_and_new_leaders() {
     let mut db = db();
     (0..20).for_each(|id| drop(add(&mut db, id, 1)));
-    db.pool.0.pass(400_000);
+    db.bucket.0.pass(400_000);
     add(&mut db, 20, 1);
-    db.pool.0.pass(200_000);
-    db.pool.0.page_records_max = 3;
+    db.bucket.0.pass(200_000);
+    db.bucket.0.page_records_max = 3;
     for round in 0..40 {
         if round == 9 {
-            db.pool.0.change_leader();
+            db.bucket.0.change_leader();
         }
-        db.pool.0.abort_after = Some(round % 8);
-        db.pool.0.sweep_once();
+        db.bucket.0.abort_after = Some(round % 8);
+        db.bucket.0.sweep_once();
     }
     assert_eq!((stored(&db).len(), add(&mut db, 20, 2)), (1, json!("21")));
-    db.pool.0.pass(400_000);
-    db.pool.0.sweep();
+    db.bucket.0.pass(400_000);
+    db.bucket.0.sweep();
     assert_eq!(stored(&db), []);
 }
 
@@ -202,16 +202,16 @@ fn the_sweep_deletes_old_replies_despite_short_pages_aborts_and_new_leaders() {
 fn the_sweep_reads_no_replies_while_none_is_old() {
     let reads_in_9_minutes = |writes: u32| {
         let mut db = db();
-        db.pool.0.sweep();
+        db.bucket.0.sweep();
         (0..writes).for_each(|id| drop(add(&mut db, id, 1)));
         // Each reply that is read would be a read more.
-        db.pool.0.page_records_max = 1;
-        let before = db.pool.0.reads;
+        db.bucket.0.page_records_max = 1;
+        let before = db.bucket.0.reads;
         for _ in 0..54 {
-            db.pool.0.pass(10_000);
-            db.pool.0.sweep();
+            db.bucket.0.pass(10_000);
+            db.bucket.0.sweep();
         }
-        db.pool.0.reads - before
+        db.bucket.0.reads - before
     };
     assert_eq!(reads_in_9_minutes(20), reads_in_9_minutes(0));
 }
@@ -222,12 +222,12 @@ fn the_sweep_goes_on_at_once_only_to_keep_up_with_the_writers() {
     let write = |db: &mut Db, ids: std::ops::Range<u32>| {
         ids.for_each(|id| assert_eq!(db.send("DeleteItem", &request, &attempt(id, 1)).0, 200));
     };
-    db.pool.0.sweep();
+    db.bucket.0.sweep();
     write(&mut db, 0..5_000);
-    db.pool.0.pass(600_000);
-    assert_eq!(db.pool.0.sweep_once().ending, Ending::Swept { is_more: false });
+    db.bucket.0.pass(600_000);
+    assert_eq!(db.bucket.0.sweep_once().ending, Ending::Swept { is_more: false });
     assert_eq!(stored(&db).len(), 4_000);
     write(&mut db, 5_000..6_500);
-    db.pool.0.sweep();
+    db.bucket.0.sweep();
     assert!(stored(&db).len() < 4_000);
 }

@@ -102,7 +102,7 @@ fn an_iterator_begins_where_it_is_asked_to_and_holds_at_the_next_leader_for_15_m
     ];
     let [mut at, after, latest] = starts.map(|(kind, number)| iterator(&mut db, &arn, kind, number));
     db.ok("PutItem", item("c", 3));
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     at["Limit"] = 1.into();
     let page = db.ok("GetRecords", at);
     assert_eq!(events(&page), ["INSERT b - 2"]);
@@ -113,7 +113,7 @@ fn an_iterator_begins_where_it_is_asked_to_and_holds_at_the_next_leader_for_15_m
     ] {
         assert_eq!(events(&db.ok("GetRecords", request)), ["INSERT c - 3"]);
     }
-    db.pool.0.pass(HOUR_MS / 4 + 1);
+    db.bucket.0.pass(HOUR_MS / 4 + 1);
     assert!(db.error("GetRecords", latest).starts_with("ExpiredIteratorException"));
 }
 
@@ -122,18 +122,18 @@ fn an_expiry_names_the_service_and_records_go_after_a_day_with_an_error() {
     let (mut db, arn) = streamed("KEYS_ONLY");
     let ttl = json!({ "TableName": "Orders", "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "n" } });
     db.ok("UpdateTimeToLive", ttl);
-    let soon = db.pool.0.moment.wall_ms / 1_000 + 60;
+    let soon = db.bucket.0.moment.wall_ms / 1_000 + 60;
     db.ok("PutItem", item("a", soon));
-    db.pool.0.pass(2 * HOUR_MS);
-    db.pool.0.sweep();
+    db.bucket.0.pass(2 * HOUR_MS);
+    db.bucket.0.sweep();
     let page = all(&mut db, &arn);
     assert_eq!(events(&page), ["INSERT a - -", "REMOVE a - -"]);
     assert_eq!(
         [0, 1].map(|at| page["Records"][at]["userIdentity"]["Type"].as_str()),
         [None, Some("Service")]
     );
-    db.pool.0.pass(23 * HOUR_MS);
-    db.pool.0.sweep();
+    db.bucket.0.pass(23 * HOUR_MS);
+    db.bucket.0.sweep();
     assert_eq!(events(&all(&mut db, &arn)), ["REMOVE a - -"]);
     let first = start(
         &mut db,
@@ -154,19 +154,19 @@ fn after_full_disks_every_reader_is_told_and_one_that_keeps_beginning_anew_goes_
     let mut held = Vec::from(["TRIM_HORIZON", "LATEST"].map(|kind| iterator(&mut db, &arn, kind, &Value::Null)));
     let write_and_sweep = |db: &mut Db, ids: &[&str], is_full: bool| {
         ids.iter().for_each(|id| drop(db.ok("PutItem", item(id, 1))));
-        db.pool.0.moment.is_full = is_full;
-        db.pool.0.pass(61_000);
-        db.pool.0.sweep();
-        db.pool.0.moment.is_full = false;
+        db.bucket.0.moment.is_full = is_full;
+        db.bucket.0.pass(61_000);
+        db.bucket.0.sweep();
+        db.bucket.0.moment.is_full = false;
     };
-    db.pool.0.moment.majority_has_room = true;
+    db.bucket.0.moment.majority_has_room = true;
     write_and_sweep(&mut db, &["a", "b"], true);
     assert_eq!(events(&all(&mut db, &arn)).len(), 2);
 
-    db.pool.0.moment.majority_has_room = false;
+    db.bucket.0.moment.majority_has_room = false;
     write_and_sweep(&mut db, &["c"], true);
     write_and_sweep(&mut db, &["d", "e"], true);
-    db.pool.0.pass(61_000);
+    db.bucket.0.pass(61_000);
     write_and_sweep(&mut db, &["f"], false);
     held.push(iterator(&mut db, &arn, "TRIM_HORIZON", &Value::Null));
     let errors = Vec::from_iter(held.into_iter().map(|request| db.error("GetRecords", request)));
@@ -176,8 +176,8 @@ fn after_full_disks_every_reader_is_told_and_one_that_keeps_beginning_anew_goes_
     let rest = iterator(&mut db, &arn, "AFTER_SEQUENCE_NUMBER", &named.into());
     assert_eq!(events(&db.ok("GetRecords", rest)), ["INSERT f - -"]);
 
-    db.pool.0.pass(HOUR_MS / 4);
-    db.pool.0.sweep();
+    db.bucket.0.pass(HOUR_MS / 4);
+    db.bucket.0.sweep();
     assert_eq!(events(&all(&mut db, &arn)), ["INSERT f - -"]);
 }
 
@@ -194,7 +194,7 @@ fn a_stream_that_has_ended_is_read_to_its_end_for_a_day() {
     );
     db.ok("PutItem", item("c", 3));
     db.ok("DeleteTable", json!({ "TableName": "Orders" }));
-    db.pool.0.sweep();
+    db.bucket.0.sweep();
     for (arn, event) in [
         (&first, "INSERT a - 1"),
         (&enabled["TableDescription"]["LatestStreamArn"], "INSERT c - -"),
@@ -209,8 +209,8 @@ fn a_stream_that_has_ended_is_read_to_its_end_for_a_day() {
         db.ok("ListStreams", json!({}))["Streams"].as_array().map(Vec::len),
         Some(2)
     );
-    db.pool.0.pass(25 * HOUR_MS);
-    db.pool.0.sweep();
+    db.bucket.0.pass(25 * HOUR_MS);
+    db.bucket.0.sweep();
     assert_eq!(db.ok("ListStreams", json!({}))["Streams"], json!([]));
     assert!(
         db.error("DescribeStream", json!({ "StreamArn": first }))

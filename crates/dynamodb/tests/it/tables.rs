@@ -157,7 +157,7 @@ fn a_wrong_definition_gets_the_error_of_aws_and_creates_nothing() {
             "{error}"
         );
     }
-    assert!(db.pool.0.records.keys().all(|name| name.starts_with(&[0, 0])));
+    assert!(db.bucket.0.records.keys().all(|name| name.starts_with(&[0, 0])));
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn lists_show_the_visible_tables_in_order() {
     };
     let (_, page) = db.send("ListTables", &json!({"Limit": 3}), &caller);
     assert_eq!(page, json!({"TableNames": ["a-1", "b-1", "b-10"]}));
-    let Ending::Answered(replies) = db.pool.0.call(&inventory(Some(&visible[1..])).job).ending else {
+    let Ending::Answered(replies) = db.bucket.0.call(&inventory(Some(&visible[1..])).job).ending else {
         panic!("it has no answer");
     };
     let buckets: Value = serde_json::from_slice(&Response::of(&replies).body).unwrap();
@@ -241,7 +241,7 @@ fn lists_show_the_visible_tables_in_order() {
 }
 
 #[test]
-fn a_pool_takes_ten_thousand_tables_and_global_indexes() {
+fn the_bucket_takes_ten_thousand_tables_and_global_indexes() {
     let mut db = Db::default();
     for at in 0..500 {
         db.ok("CreateTable", indexed(&format!("table-{at}"), 19));
@@ -269,17 +269,20 @@ fn a_number_is_used_again_only_after_its_records_are_gone() {
     let mut db = Db::default();
     // Creates a table when the numbers have gone round this far, and answers its number.
     let create = |db: &mut Db, name: &str, next: u16| {
-        let census = json!({"live": 0, "next": next, "salt": 7}).to_string();
-        db.pool.0.records.insert(b"\0\x01N\0\0\0\0\0"[..].into(), census.into());
+        let allocator = json!({"live": 0, "next": next, "salt": 7}).to_string();
+        db.bucket
+            .0
+            .records
+            .insert(b"\0\x01N\0\0\0\0\0"[..].into(), allocator.into());
         db.ok("CreateTable", table(name));
-        let schema = &db.pool.0.records[&[b"\0\x01T\0\0\0\0\0", name.as_bytes()].concat()[..]];
+        let schema = &db.bucket.0.records[&[b"\0\x01T\0\0\0\0\0", name.as_bytes()].concat()[..]];
         serde_json::from_slice::<Value>(schema).unwrap()["number"].take()
     };
     assert_eq!(create(&mut db, "last", 0xfeff), 0xfeff);
     assert_eq!(create(&mut db, "Orders", 0xff00), 2);
     db.ok("DeleteTable", orders(json!({})));
     assert_eq!(create(&mut db, "next", 0xfeff), 3);
-    db.pool.0.sweep();
+    db.bucket.0.sweep();
     assert_eq!(create(&mut db, "Orders", 0xfeff), 2);
 }
 
@@ -289,7 +292,7 @@ fn a_table_whose_settings_are_damaged_can_be_deleted_unless_it_is_protected() {
     crate::items::create(&mut db, "first", json!({}));
     crate::items::create(&mut db, "second", json!({"DeletionProtectionEnabled": true}));
     for name in [b"\0\x02M\0\0\0\0\0", b"\0\x03M\0\0\0\0\0"] {
-        db.pool.0.records.insert(name[..].into(), "{".into()).unwrap();
+        db.bucket.0.records.insert(name[..].into(), "{".into()).unwrap();
     }
     assert_eq!(
         db.ok("DeleteTable", request)["TableDescription"]["TableStatus"],
@@ -305,17 +308,17 @@ fn a_table_whose_settings_are_damaged_can_be_deleted_unless_it_is_protected() {
 fn a_deletion_that_was_aborted_at_the_settings_does_without_them_next_time() {
     let (mut db, request) = (Db::default(), json!({"TableName": "first"}));
     crate::items::create(&mut db, "first", json!({}));
-    let reads = db.pool.0.reads;
+    let reads = db.bucket.0.reads;
     assert!(db.ok("DeleteTable", request.clone())["TableDescription"]["TableId"].is_string());
     // The settings and the counts are the last two reads.
-    let steps = db.pool.0.reads - reads - 1;
+    let steps = db.bucket.0.reads - reads - 1;
     crate::items::create(&mut db, "first", json!({}));
-    db.pool.0.abort_after = Some(steps);
+    db.bucket.0.abort_after = Some(steps);
     assert!(
         db.error("DeleteTable", request.clone())
             .starts_with("ServiceUnavailable")
     );
-    db.pool.0.abort_after = Some(steps);
+    db.bucket.0.abort_after = Some(steps);
     let brief = json!({"TableName": "first", "TableStatus": "DELETING"});
     assert_eq!(db.ok("DeleteTable", request)["TableDescription"], brief);
 }

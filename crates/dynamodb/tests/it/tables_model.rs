@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{CALLER, Db};
 use crate::tables::{definitions, describe, index, orders, table, with};
-use crate::tables_sweep::{EXPIRIES, leftovers, names_under, ttl, wait};
+use crate::tables_sweep::{EXPIRIES, names_under, remaining_records, ttl, wait};
 
 /// The attributes that an index or the TTL may be on.
 const DATES: [&str; 2] = ["one", "two"];
@@ -58,12 +58,12 @@ impl Run {
     /// False if it was refused or aborted.
     fn send(&mut self, operation: &str, request: Value) -> bool {
         // A call that is aborted before it has looked for its stored answer gets no reply at all.
-        self.db.pool.0.abort_after = self.db.pool.0.abort_after.map(|steps| steps + 2);
+        self.db.bucket.0.abort_after = self.db.bucket.0.abort_after.map(|steps| steps + 2);
         self.db.send(operation, &request, &CALLER).0 == 200
     }
 
     fn now(&self) -> u64 {
-        self.db.pool.0.moment.wall_ms / 1_000
+        self.db.bucket.0.moment.wall_ms / 1_000
     }
 
     fn is_expired(&self, item: &Value) -> bool {
@@ -142,18 +142,18 @@ impl Run {
                 }
             }
             Event::Sweep => {
-                self.db.pool.0.sweep_once();
+                self.db.bucket.0.sweep_once();
                 self.follow_expiry();
             }
-            Event::Abort(steps) => self.db.pool.0.abort_after = Some(steps),
-            Event::ChangeLeader => self.db.pool.0.change_leader(),
-            Event::Pass(ms) => self.db.pool.0.pass(ms),
+            Event::Abort(steps) => self.db.bucket.0.abort_after = Some(steps),
+            Event::ChangeLeader => self.db.bucket.0.change_leader(),
+            Event::Pass(ms) => self.db.bucket.0.pass(ms),
         }
     }
 
     /// Lets the sweep finish, and compares all that it keeps with the items.
     fn check(&mut self) {
-        self.db.pool.0.abort_after = None;
+        self.db.bucket.0.abort_after = None;
         (0..2).for_each(|_| wait(&mut self.db, 500));
         self.follow_expiry();
         assert!(!self.items.values().any(|item| self.is_expired(item)));
@@ -174,16 +174,20 @@ impl Run {
 
 fn run(events: &[Event], page_records_max: u32, is_dropped_midway: bool) {
     let mut run = Run::default();
-    run.db.pool.0.page_records_max = page_records_max;
+    run.db.bucket.0.page_records_max = page_records_max;
     run.db.ok("CreateTable", table("Orders"));
     events.iter().for_each(|event| run.apply(event));
     if !is_dropped_midway {
         run.check();
     }
-    run.db.pool.0.abort_after = None;
+    run.db.bucket.0.abort_after = None;
     run.db.ok("DeleteTable", orders(json!({})));
     wait(&mut run.db, 500);
-    assert!(leftovers(&run.db).is_empty(), "{:?}", leftovers(&run.db));
+    assert!(
+        remaining_records(&run.db).is_empty(),
+        "{:?}",
+        remaining_records(&run.db)
+    );
 }
 
 proptest! {

@@ -60,7 +60,7 @@ fn a_table_changes_its_billing_mode_with_all_its_indexes() {
     db.ok("UpdateTable", orders(json!({"ProvisionedThroughput": units(1, 5)})));
     let decreased = json!({"NumberOfDecreasesToday": 1, "LastDecreaseDateTime": NOW as f64});
     assert_eq!(describe(&mut db)["ProvisionedThroughput"], with(units(1, 5), decreased));
-    db.pool.0.pass(86_400_000);
+    db.bucket.0.pass(86_400_000);
     assert_eq!(describe(&mut db)["ProvisionedThroughput"]["NumberOfDecreasesToday"], 0);
 
     db.ok("UpdateTable", orders(json!({"BillingMode": "PAY_PER_REQUEST"})));

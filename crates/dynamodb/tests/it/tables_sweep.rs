@@ -13,20 +13,20 @@ pub fn ttl(table: &str, attribute: &str, is_enabled: bool) -> Value {
 }
 
 pub fn names_under(db: &Db, prefix: &[u8]) -> Vec<Bytes> {
-    let names = db.pool.0.records.keys();
+    let names = db.bucket.0.records.keys();
     names.filter(|name| name.starts_with(prefix)).cloned().collect()
 }
 
 /// All but the database's own records and the census of numbers.
-pub fn leftovers(db: &Db) -> Vec<Bytes> {
+pub fn remaining_records(db: &Db) -> Vec<Bytes> {
     let mut names = names_under(db, b"");
     names.retain(|name| !name.starts_with(b"\0\0") && !name.starts_with(b"\0\x01N"));
     names
 }
 
 pub fn wait(db: &mut Db, ms: u64) {
-    db.pool.0.pass(ms);
-    db.pool.0.sweep();
+    db.bucket.0.pass(ms);
+    db.bucket.0.sweep();
 }
 
 fn put(db: &mut Db, table: &str, id: impl ToString, members: Value) {
@@ -65,7 +65,7 @@ fn shown_index(db: &mut Db) -> (String, u64) {
 /// The sweep sees a damaged record as an empty one. Answers what repairs it.
 fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
     let name = names_under(db, prefix).remove(position);
-    let record = db.pool.0.records.insert(name.clone(), Bytes::new());
+    let record = db.bucket.0.records.insert(name.clone(), Bytes::new());
     (name, record.unwrap())
 }
 
@@ -122,16 +122,16 @@ fn what_is_no_date_of_the_last_five_years_does_not_expire() {
 }
 
 #[test]
-fn nothing_expires_by_an_unsound_clock_or_once_ttl_is_disabled() {
+fn nothing_expires_by_an_unreliable_clock_or_once_ttl_is_disabled() {
     let mut db = Db::default();
     for name in ["Orders", "other"] {
         fill(&mut db, name, 5, NOW + 1);
         db.ok("UpdateTimeToLive", ttl(name, "until", true));
     }
-    db.pool.0.moment.is_wall_unsound = true;
+    db.bucket.0.moment.is_wall_unsound = true;
     wait(&mut db, 5_000);
     assert_eq!(count(&mut db, "Orders"), 5);
-    db.pool.0.moment.is_wall_unsound = false;
+    db.bucket.0.moment.is_wall_unsound = false;
     db.ok("UpdateTimeToLive", ttl("other", "until", false));
     wait(&mut db, 0);
     assert_eq!([count(&mut db, "Orders"), count(&mut db, "other")], [0, 5]);
@@ -149,10 +149,10 @@ fn a_thousand_idle_tables_cost_the_sweep_no_read() {
     }
     let idle_reads = |db: &mut Db| {
         wait(db, 0);
-        let reads = db.pool.0.reads;
+        let reads = db.bucket.0.reads;
         (0..1_000).for_each(|_| wait(db, 50));
-        db.pool.0.change_leader();
-        db.pool.0.reads - reads
+        db.bucket.0.change_leader();
+        db.bucket.0.reads - reads
     };
     // The database looks for expired keys of its own every ten seconds, with or without tables.
     let mut empty = Db::default();
@@ -171,15 +171,15 @@ fn expired_items_lag_since_the_sweep_has_known_of_them_and_not_since_their_date(
     fill(&mut db, "expiring", 0, NOW);
     db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
     (0..1_000).for_each(|id| put(&mut db, "expiring", id, until(NOW - 86_400)));
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     for _ in 0..3 {
-        db.pool.0.pass(1_000);
-        db.pool.0.sweep_once();
+        db.bucket.0.pass(1_000);
+        db.bucket.0.sweep_once();
     }
-    let backlog = db.pool.0.database().sweep_backlog();
+    let backlog = db.bucket.0.database().sweep_backlog();
     assert!(backlog.lag_ms == 2_000 && backlog.records >= 100, "{backlog:?}");
     wait(&mut db, 0);
-    assert_eq!(db.pool.0.database().sweep_backlog().records, 0);
+    assert_eq!(db.bucket.0.database().sweep_backlog().records, 0);
 }
 
 #[test]
@@ -194,9 +194,9 @@ fn each_piece_is_bounded_and_gives_all_work_a_turn() {
     (0..20).for_each(|id| put(&mut db, "Orders", id, large.clone()));
     db.ok("DeleteTable", json!({"TableName": "dropped"}));
     add_index(&mut db);
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     for _ in 0..2 {
-        let writes = db.pool.0.sweep_once().writes;
+        let writes = db.bucket.0.sweep_once().writes;
         let bytes: usize = writes
             .iter()
             .filter_map(|(_, value)| value.as_ref())
@@ -228,7 +228,7 @@ fn on_a_full_disk_a_backfill_waits_and_deletions_go_on() {
     db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
     wait(&mut db, 0);
     add_index(&mut db);
-    db.pool.0.moment.is_full = true;
+    db.bucket.0.moment.is_full = true;
     assert!(
         db.error("CreateTable", table("other"))
             .starts_with("ServiceUnavailable")
@@ -240,7 +240,7 @@ fn on_a_full_disk_a_backfill_waits_and_deletions_go_on() {
         (json!(0), vec![])
     );
     assert_eq!(shown_index(&mut db), ("CREATING".into(), 0));
-    db.pool.0.moment.is_full = false;
+    db.bucket.0.moment.is_full = false;
     wait(&mut db, 0);
     assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 5));
 }
@@ -255,7 +255,7 @@ fn a_backfill_waits_a_minute_for_the_repair_of_an_item() {
         (0..59).for_each(|_| wait(&mut db, 1_000));
         assert_eq!(shown_index(&mut db), ("CREATING".into(), 4));
         if is_repaired {
-            db.pool.0.records.insert(name, record);
+            db.bucket.0.records.insert(name, record);
         }
         wait(&mut db, 2_000);
         assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 9 + u64::from(is_repaired)));
@@ -283,7 +283,7 @@ fn damage_holds_up_only_the_items_that_it_concerns_and_only_until_its_repair() {
             (count(&mut db, "other"), names_under(&db, b"\0\x02I").len()),
             (json!(0), left)
         );
-        db.pool.0.records.insert(name, record);
+        db.bucket.0.records.insert(name, record);
         wait(&mut db, 60_000);
         assert_eq!(count(&mut db, "Orders"), 0);
     }
@@ -298,11 +298,11 @@ fn a_drop_ends_though_its_own_record_and_an_item_are_damaged() {
     db.ok("DeleteTable", orders(json!({})));
     damage(&mut db, b"\0\x02I", 0);
     damage(&mut db, b"\0\x01W", 0);
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     wait(&mut db, 0);
-    assert_eq!(leftovers(&db), names_under(&db, EXPIRIES));
+    assert_eq!(remaining_records(&db), names_under(&db, EXPIRIES));
     wait(&mut db, 100_000);
-    assert_eq!(leftovers(&db), Vec::<Bytes>::new());
+    assert_eq!(remaining_records(&db), Vec::<Bytes>::new());
 }
 
 #[test]
@@ -312,9 +312,9 @@ fn records_of_this_release_keep_their_meaning() {
     let item = names_under(&db, b"\0\x02I").remove(0);
     let slot = [item[3], item[4] & 0xfc, 0, 0, 0];
     db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
-    let chore = &db.pool.0.records[&b"\0\x01W\0\0\0\0\0\0\x02X"[..]];
+    let chore = &db.bucket.0.records[&b"\0\x01W\0\0\0\0\0\0\x02X"[..]];
     assert_eq!(chore, r#"{"from":[],"ttl_attributes":[]}"#);
-    assert_eq!(db.pool.0.records[&b"\0\x01O\0\0\0\0\0\0\x02"[..]], "Orders");
+    assert_eq!(db.bucket.0.records[&b"\0\x01O\0\0\0\0\0\0\x02"[..]], "Orders");
     wait(&mut db, 0);
     assert_eq!(
         names_under(&db, EXPIRIES),
@@ -322,7 +322,7 @@ fn records_of_this_release_keep_their_meaning() {
     );
     let settings = r#"{"region":"x","id":"y","billing":"OnDemand","on_demand_since_ms":1500,"class":"STANDARD",
         "throughput":{"maximum":[7,null],"warm":[8,9]},"tags":[["a","b"]],"of_a_later_release":1}"#;
-    db.pool
+    db.bucket
         .0
         .records
         .insert(b"\0\x02M\0\0\0\0\0"[..].into(), settings.into());
@@ -346,13 +346,13 @@ fn after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items() {
     assert_eq!([items.len(), entries.len()], [300; 2]);
 
     let (expiries, orphan) = (names_under(&db, EXPIRIES), Bytes::from_static(b"\0\x09I\0\0\0\0\0key"));
-    let records = &mut db.pool.0.records;
+    let records = &mut db.bucket.0.records;
     for lost in expiries.iter().chain(&entries[..150]).chain(&items[..100]) {
         records.remove(lost);
     }
     records.insert(orphan, "item".into());
     torc_txn::Language::on_rescue(&torc_dynamodb::DynamoDb, records, 7);
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     (0..20).for_each(|_| wait(&mut db, 1_000));
     let left = [EXPIRIES, b"\0\x03I", b"\0\x09", b"\0\x01W"].map(|space| names_under(&db, space).len());
     assert_eq!(left, [200, 200, 0, 0]);
@@ -364,12 +364,12 @@ fn after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items() {
 fn the_repair_after_a_rescue_spares_a_table_that_has_lost_its_owner_record() {
     let mut db = Db::default();
     fill(&mut db, "Orders", 30, NOW + 3_600);
-    let records = &mut db.pool.0.records;
+    let records = &mut db.bucket.0.records;
     let before = records.len();
     records.retain(|_, record| record != "Orders");
     assert_eq!(records.len(), before - 1);
     torc_txn::Language::on_rescue(&torc_dynamodb::DynamoDb, records, 7);
-    db.pool.0.change_leader();
+    db.bucket.0.change_leader();
     (0..5).for_each(|_| wait(&mut db, 1_000));
     assert_eq!(names_under(&db, b"\0\x01W").len(), 0, "the repair is over");
     assert_eq!(count(&mut db, "Orders"), 30);
