@@ -9,35 +9,39 @@ use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::HashPrefix;
 
-/// What the leader runs. It may come from a faulty peer: whatever decodes must run without a panic, in bounded time.
+/// A compiled request, which the leader runs. It may come from a faulty peer, so every value that decodes must run
+/// without a panic, in bounded time.
 pub(crate) trait Command {
+    /// The grants that the caller must have.
     fn needs(&self) -> Vec<Need>;
 
     fn mode(&self) -> Mode;
 
-    /// The place of the first item that it writes, for the record of its reply.
+    /// The hash prefix of the first item that the command writes. Its stored reply gets the same prefix, and so lies in
+    /// the same slot.
     async fn hash_prefix(&self, _pool: &Bucket) -> HashPrefix {
         HashPrefix::default()
     }
 
-    /// In a split pool: adds the items that it names. It may stop at one that is invalid.
+    /// In a split bucket, adds the items that the command names to the plan by which its job is routed. It may stop at
+    /// an invalid item.
     async fn plan(&self, _pool: &Bucket, _plan: &mut Plan) -> Option<()> {
         None
     }
 
-    /// An error takes all its writes back.
+    /// Runs the command. If it fails, all its writes are rolled back.
     async fn run(&self, bucket: &Bucket) -> Result<Reply>;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// A follower may answer it.
+    /// An eventually consistent read, which a follower may answer.
     EventualRead,
     ConsistentRead,
     Write,
 }
 
-/// Declares an enum of tasks, which is a task.
+/// Declares an enum of commands, and implements [`Command`] for it by delegating to the variants.
 macro_rules! commands {
     ($(#[$meta:meta])* $name:ident { $($variant:ident($command:ty),)* }) => {
         $(#[$meta])*
@@ -55,7 +59,10 @@ macro_rules! commands {
                 match self { $(Self::$variant(command) => command.mode(),)* }
             }
 
-            async fn hash_prefix(&self, bucket: &$crate::storage::bucket::Bucket) -> $crate::storage::names::HashPrefix {
+            async fn hash_prefix(
+                &self,
+                bucket: &$crate::storage::bucket::Bucket,
+            ) -> $crate::storage::names::HashPrefix {
                 match self { $(Self::$variant(command) => command.hash_prefix(bucket).await,)* }
             }
 
@@ -71,7 +78,7 @@ macro_rules! commands {
                 &self,
                 bucket: &$crate::storage::bucket::Bucket,
             ) -> $crate::protocol::error::Result<$crate::protocol::reply::Reply> {
-                // Otherwise each job's coroutine would be as large as the largest task's.
+                // Without the box, every job's future would be as large as that of the largest command.
                 match self { $(Self::$variant(command) => Box::pin(command.run(bucket)).await,)* }
             }
         }

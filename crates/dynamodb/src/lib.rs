@@ -1,11 +1,11 @@
-//! DynamoDB's API as a language of jobs. It has no IO, no clock and no randomness of its own.
+//! DynamoDB's API as a [`Language`](torc_txn::Language) of jobs. It has no IO, no clock and no randomness of its own.
 //!
 //! ```text
-//! the client's thread:  JSON ──▶ model ──▶ compile ──▶ job            reply ──▶ JSON
+//! the client's thread:  JSON ──▶ check ──▶ compile ──▶ job            reply ──▶ JSON
 //! the leader:                                           └──▶ run on records ──┘
 //! ```
 //!
-//! All tables lie in one consistent bucket, the *pool*. `docs/internals/dynamodb.md` shows its records.
+//! All tables lie in one consistent bucket, the *tables' bucket*. `docs/internals/dynamodb.md` shows its records.
 
 #![warn(unreachable_pub)]
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.

@@ -1,9 +1,9 @@
-//! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
+//! Planted bugs for the simulator to catch. Without the feature `mutants` they are not compiled.
 
 /// One planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
-    /// A first attempt runs without a look for the reply to a later one.
+    /// A first attempt runs without checking whether a later attempt has stored a reply.
     FirstAttemptUnchecked,
     /// A retry that fails its condition stores no reply.
     FailedRetryUnstored,
@@ -11,7 +11,7 @@ pub enum Mutant {
     TokenIgnored,
     /// An index keeps the entry under an item's old keys.
     OldEntryKept,
-    /// A backfill goes on behind the item that its cursor names.
+    /// A backfill skips the item that its cursor names.
     BackfillSkipsItem,
     /// Writes ignore an index that is backfilling.
     BackfillingIndexIgnored,
@@ -23,15 +23,15 @@ pub enum Mutant {
     DroppedItemsKept,
     /// A delivery writes an item's entry under a name that its keys no longer give.
     DeliveryIgnoresKeys,
-    /// A group's sweep does not hear of the chores and expiries that transactions bring.
+    /// A group's sweep is not told of the background tasks and expiry records that cross-group transactions write.
     AdoptedUnheard,
-    /// A group reports its backfill while entries of that are queued.
+    /// A group reports its backfill as done while some of the backfill's entries are still queued.
     ActiveBeforeDelivery,
-    /// A chore ends when one group has done its share.
+    /// A background task ends as soon as one group has done its part.
     FirstShareEndsChore,
-    /// A shard goes on after its group was split.
+    /// A shard stays open after its group was split.
     ShardStaysOpen,
-    /// After a rescue every group goes on with a chore from another group's cursor.
+    /// After a rescue, every group resumes a background task from another group's cursor.
     RescueKeepsCursors,
     /// A repair writes no entries of global indexes.
     RepairAddsNoEntries,

@@ -21,18 +21,19 @@ use crate::storage::names::Hash;
 /// How a write has ended.
 #[derive(Debug, Default, PartialEq)]
 struct AttemptOutcome {
-    /// The items themselves are not stored: each attempt brings them again.
+    /// Which writes of a batch were not applied. The items themselves are not stored, since each attempt brings them
+    /// again.
     unprocessed: Unprocessed,
-    /// `None` for 200.
+    /// The HTTP status of an error; `None` for success.
     error_status: Option<u16>,
     body: Reply,
 }
 
-/// Runs a write, unless another attempt of it has ended before. Answers the HTTP status and the body.
+/// Runs a write and stores its reply. If another attempt of it has ended before, returns that attempt's reply instead.
 pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -> StatusReply {
     let name = name_of(bucket, request, attempt).await;
     let is_retry = attempt.number > 1;
-    // The first attempt may arrive last.
+    // Even the first attempt must check for a stored reply, since it may arrive after its retry.
     let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
         load(bucket, &name).await
     } else {
@@ -41,15 +42,17 @@ pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -
     let outcome = match record.as_ref().map(AttemptOutcome::decode) {
         Some(None) => AttemptOutcome::of(Err(damaged())),
         Some(Some((number, outcome))) if number != attempt.number => outcome,
-        // No SDK sends a number twice. It comes from a clone of the process, with the same random ids.
+        // There is no record, or it has this attempt's own number. No SDK sends a number twice, so in that case the
+        // request is a new write, from a cloned process that draws the same random ids.
         _ => {
             let result = bucket.tx.operation(run(bucket, request)).await;
             let is_stored = match &result {
                 Ok(_) => true,
-                // The SDK tries again.
+                // SDKs retry these errors, and the retry must run.
                 Err(error) if error.kind.status() >= 500 => false,
                 Err(error) if matches!(error.kind, ErrorKind::LimitExceeded | ErrorKind::Throttling) => false,
-                // An earlier attempt must not apply after this refusal, nor a later one get the reply of a clone.
+                // A retry's refusal is stored, so that a delayed earlier attempt can't apply after it. A clone's record
+                // is overwritten, so that later attempts don't get the clone's reply.
                 Err(_) => (is_retry && !active(Mutant::FailedRetryUnstored)) || record.is_some(),
             };
             let outcome = AttemptOutcome::of(result);
@@ -71,8 +74,9 @@ pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -
     }
 }
 
-/// An item's place depends on its table's keys. A request that writes to other tables too must find its record
-/// whatever has become of that one.
+/// The name of the record that stores the reply to an attempt. It normally has the hash prefix of the request's first
+/// item. That prefix depends on the table's keys, so a request on several tables takes it from the attempt's id: it
+/// must find its record whatever has become of the first table.
 pub(crate) async fn name_of(bucket: &Bucket, request: &Request, attempt: Attempt) -> Name {
     let needs = request.needs();
     let hash_prefix = if needs.iter().all(|need| need.table == needs[0].table) {
@@ -119,7 +123,7 @@ impl AttemptOutcome {
         }
     }
 
-    /// With the number of its attempt.
+    /// Returns the number of the attempt that stored the record, and its outcome.
     fn decode(record: &Bytes) -> Option<(u32, Self)> {
         let mut from = Reader::new(record);
         let attempt = from.number()?.try_into().ok()?;

@@ -1,5 +1,5 @@
-//! Compiled requests, which travel to the leader as jobs. Their encoding is postcard's: it names no fields, so a later
-//! release may add variants at the end of an enum, behind a feature bit, and change nothing else.
+//! Compiled requests, which travel to the leader as jobs. They are encoded with postcard, which names no fields. So a
+//! later release may add variants at the end of an enum, behind a feature bit, but may change nothing else.
 
 use serde::{Deserialize, Serialize};
 use torc_txn::{Job, JobWriter, Language};
@@ -24,7 +24,7 @@ commands! {
 /// The body of a job.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// Only writes have one.
+    /// Only writes carry their attempt, since only they must not apply twice.
     pub attempt: Option<Attempt>,
     pub request: Request,
 }
@@ -38,13 +38,13 @@ impl Envelope {
     }
 }
 
-/// A request that is ready for the pool.
+/// A compiled request, ready to be authorized and sent to the tables' bucket.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub job: Job,
-    /// Each once.
+    /// The grants that the caller must have, without duplicates.
     pub needs: Vec<Need>,
-    /// It reads without `ConsistentRead`.
+    /// True for a read without `ConsistentRead`, which a follower may answer.
     pub may_be_stale: bool,
 }
 
@@ -70,16 +70,16 @@ impl Call {
     }
 }
 
-/// Asks for the visible tables and their global indexes as buckets, in the order of the tables' names. The body of its
-/// response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an index is named
-/// `ddb.Orders/by-date` and has the mode `index`.
+/// A call that lists the visible tables and their global indexes as if they were buckets, in the order of the tables'
+/// names. The body of its response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an
+/// index is named `ddb.Orders/by-date` and has the mode `index`.
 pub fn inventory(visible: Option<&[TableNames]>) -> Call {
     let visible = visible.map(Vec::from);
     Call::new(Request::Tables(tables::Request::Inventory(Inventory { visible })), None)
 }
 
 impl Restore {
-    /// Its replies are read by [`Response::of`](crate::dispatch::response::Response::of).
+    /// The job that performs this step. [`Response::of`](crate::Response::of) reads its reply.
     pub fn job(self) -> Job {
         Call::new(Request::Tables(tables::Request::Restore(self)), None).job
     }

@@ -1,4 +1,4 @@
-//! DynamoDB as a language of jobs. A job is one request.
+//! The entry points by which the database plans and runs DynamoDB's jobs and its sweep. A job is one request.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ impl Language for DynamoDb {
     const ID: LanguageId = LanguageId(1);
     const PLANS: bool = true;
 
-    /// A job declares no key, and `run` refuses a malformed one. So none is decoded twice.
+    /// Accepts every job without decoding it: these jobs declare no key, and `run` refuses a malformed one.
     fn check(&self, job: Job) -> Option<Job> {
         Some(job)
     }

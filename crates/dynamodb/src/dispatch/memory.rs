@@ -1,4 +1,4 @@
-//! The whole way of a request, on a pool in memory: for tests, fuzzing and the checks of an import.
+//! Serves requests from JSON to response on a bucket in memory, for tests, fuzzing and the checks of an import.
 
 use torc_txn::{Ending, Languages, Memory};
 

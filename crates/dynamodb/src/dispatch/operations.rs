@@ -1,4 +1,4 @@
-//! The table of operations, and the way from a request's body to its plan.
+//! Finds the operation that a request names, then validates and compiles the request's body.
 
 use crate::command::Compile;
 use crate::dispatch::job::{Call, Request};
@@ -37,6 +37,7 @@ enum Compiled {
     Request(Request),
 }
 
+/// How a valid request is served: with an immediate answer, or by a job for the tables' bucket.
 #[derive(Clone, Debug)]
 pub enum RequestPlan {
     Answer(Response),
@@ -44,7 +45,7 @@ pub enum RequestPlan {
 }
 
 impl Operation {
-    /// All that are served.
+    /// All operations that Torc serves.
     pub fn all() -> impl Iterator<Item = Self> {
         listed(tables::OPERATIONS, Compiler::Tables)
             .chain(listed(tables::STUBS, Compiler::Stub))
@@ -54,7 +55,7 @@ impl Operation {
             .chain(listed(streams::OPERATIONS, Compiler::Streams))
     }
 
-    /// The operation that an `X-Amz-Target` names. The error for a refused one says what to use instead.
+    /// The operation that an `X-Amz-Target` names. The error for an unsupported one says what to use instead.
     pub fn of_target(target: &str) -> Result<Self> {
         let of_streams = target.strip_prefix("DynamoDBStreams_20120810.");
         let of_streams = of_streams.filter(|name| streams::OPERATIONS.iter().any(|known| known.0 == *name));
@@ -71,7 +72,8 @@ impl Operation {
             return Err(validation_messages::too_many_other_values());
         }
         let compiled = self.compiler.compile(&json, caller)?;
-        // What is too deep is usually an attribute value, whose error has come in its turn.
+        // JSON that is nested too deeply is usually an attribute value, for which compiling has already failed, in
+        // AWS's order of errors. This catches the other cases.
         if is_cut {
             return Err(value_messages::nested_too_deeply());
         }
@@ -81,7 +83,7 @@ impl Operation {
         })
     }
 
-    /// The response to its call.
+    /// Turns the reply to this operation's job into the HTTP response.
     pub fn respond(self, replies: &torc_txn::Replies) -> Response {
         let mut response = Response::of(replies);
         if response.status == 200 && matches!(self.name, "TagResource" | "UntagResource") {

@@ -15,7 +15,7 @@ pub(super) struct StatusReply {
     pub body: Reply,
 }
 
-/// How an operation has ended, as it travels and is stored.
+/// An HTTP status and a reply, encoded as a job returns them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedReply(pub Bytes);
 
@@ -30,7 +30,7 @@ impl From<&Result<Reply>> for EncodedReply {
     }
 }
 
-/// What the client gets.
+/// The HTTP status and the JSON body that the client gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     pub status: u16,
@@ -38,7 +38,7 @@ pub struct Response {
 }
 
 impl Response {
-    /// Of what a job has replied.
+    /// Decodes a job's reply. An unreadable one becomes an `InternalServerError`.
     pub fn of(replies: &Replies) -> Self {
         Self::read(&replies.0).unwrap_or_else(|| unreadable_reply().into())
     }

@@ -1,4 +1,4 @@
-//! The operations of AWS's that are not served, with what to use instead.
+//! The operations that AWS has and Torc does not serve, with advice on what to use instead.
 
 use crate::protocol::error::Error;
 use crate::validation::messages;

@@ -1,5 +1,6 @@
-//! From the text of one expression to what the leader evaluates. Errors come in AWS's order: size, syntax, reserved
-//! words; then the first that a walk meets which visits operands before their operator; overlaps; the operator count.
+//! Compiles the text of one expression to the form that the leader evaluates. Errors are reported in AWS's order: size,
+//! syntax, reserved words, the first error of a walk that visits operands before their operator, overlapping paths, and
+//! last the number of operators.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ pub(super) struct Compiler<'a, 'request> {
     member: &'static str,
     placeholders: &'a mut Placeholders<'request>,
     constants: Vec<Value>,
-    /// Among the constants, by placeholder.
+    /// The position in `constants` of each value placeholder that has been used.
     positions: BTreeMap<&'a str, usize>,
 }
 
@@ -115,7 +116,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
             }
         }
         if actions.iter().any(|(_, action)| action.is_err()) {
-            // An overlap comes before a wrong operand of ADD or DELETE.
+            // AWS reports overlapping paths before a wrong operand of ADD or DELETE.
             check_disjoint(actions.iter().map(|(target, _)| target))?;
         }
         let actions = actions.into_iter().map(|(target, action)| Ok((target, action?)));
@@ -214,7 +215,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Ok(operands.into_iter().flatten().chain([operator]).collect())
     }
 
-    /// The operands are the target and, unless it is `REMOVE`, a value.
+    /// Compiles one action of an update. Its operands are the target and, unless it is `REMOVE`, a value.
     fn action(&self, section: &str, operands: Vec<Vec<FormulaTerm>>) -> (Path, Result<UpdateAction>) {
         let mut terms = operands.into_iter().flatten();
         let Some(FormulaTerm::Path(target)) = terms.next() else {
@@ -234,7 +235,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
     }
 }
 
-/// The parser has put the operands of a node before it.
+/// Pops the operands of a node, which the parser has put before it.
 fn last<T>(stack: &mut Vec<T>, count: usize) -> Vec<T> {
     stack.split_off(stack.len() - count)
 }
@@ -244,7 +245,7 @@ fn index(digits: &Token<'_>) -> Result<u32> {
     index.ok_or_else(|| messages::index_out_of_range(digits.text))
 }
 
-/// The test that a function is; `None` for `size`.
+/// The test that a function in a condition stands for; `None` for `size`.
 fn condition_function(name: &str, operands: usize, is_condition: bool) -> Result<Option<Test>> {
     let (test, wanted) = match TESTS.into_iter().find(|(test, _)| test.name() == name) {
         Some((test, wanted)) => (Some(test), wanted),

@@ -17,11 +17,12 @@ use crate::value::{Item, Value};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Condition {
     pub terms: Vec<Term>,
-    /// Each is here once, however often it is used.
+    /// The values that operands refer to by position. A value is stored once, however often it is used.
     pub constants: Vec<Value>,
 }
 
-/// A test pushes its outcome; the others replace the last one or two.
+/// One step of a condition in postfix form. A test pushes its outcome onto a stack; the operators replace the top one
+/// or two.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Term {
     Test(Test, Vec<Operand>),
@@ -33,12 +34,12 @@ pub(crate) enum Term {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Operand {
     Path(Path),
-    /// Its position among the constants.
+    /// A position in the condition's constants.
     Constant(usize),
     Size(Path),
 }
 
-/// The operands are in the order in which an expression has them.
+/// A comparator or a boolean function. Its operands are in the order in which an expression writes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Test {
     Eq,
@@ -66,7 +67,7 @@ impl Operand {
 }
 
 impl Test {
-    /// As an expression spells it.
+    /// The name as an expression spells it.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Eq => "=",
@@ -87,7 +88,7 @@ impl Test {
 }
 
 impl Condition {
-    /// Fails if it is too long. Terms that are not well formed make a condition that does not hold.
+    /// Fails if the condition is too long. Malformed terms are accepted, and make a condition that never holds.
     pub(crate) fn new(terms: Vec<Term>, constants: Vec<Value>) -> Result<Self> {
         let condition = Self { terms, constants };
         if condition.operands().count().max(condition.terms.len()) > CONDITION_OPERANDS_MAX {
@@ -103,8 +104,8 @@ impl Condition {
         })
     }
 
-    /// An absent item is an empty one. Each test may read all of an item, so it pauses between them, and fails once the
-    /// job has no work left.
+    /// Evaluates the condition; an absent item is passed as an empty one. Each test may read the whole item, so the job
+    /// may pause between tests, and fails once it has used up its work.
     pub(crate) async fn holds(&self, bucket: &Bucket, item: &Item) -> Result<bool> {
         let mut stack = Vec::new();
         for term in &self.terms {
@@ -124,7 +125,7 @@ impl Condition {
         })
     }
 
-    /// No test takes longer than it takes to read its operands once.
+    /// Estimates the work of one term. No test takes longer than reading its operands once.
     fn work_ns(&self, term: &Term, item: &Item) -> usize {
         let Term::Test(test, operands) = term else {
             return VISIT_NS;
@@ -140,7 +141,7 @@ impl Condition {
         VISIT_NS + operands.iter().map(work_ns).sum::<usize>()
     }
 
-    /// `None` if the stack lacks what the term takes.
+    /// Applies one term to the stack; `None` if the stack lacks the term's operands.
     pub(super) fn evaluate(&self, term: &Term, item: &Item, stack: &mut Vec<bool>) -> Option<()> {
         let outcome = match term {
             Term::Test(test, operands) => self.test(*test, operands, item) == Some(true),
@@ -152,7 +153,7 @@ impl Condition {
         Some(())
     }
 
-    /// `None` is false too: an operand is missing, or of another type.
+    /// Evaluates one test. `None` counts as false, and means that an operand is missing or of another type.
     fn test(&self, test: Test, operands: &[Operand], item: &Item) -> Option<bool> {
         let value = |position: usize| match operands.get(position)? {
             Operand::Path(path) => path.get(item).map(Cow::Borrowed),
@@ -189,7 +190,7 @@ impl<'a> Deserialize<'a> for Condition {
     }
 }
 
-/// What the function `size` gives. AWS counts a string in UTF-16.
+/// The result of the function `size`. AWS counts a string in UTF-16 code units.
 pub(super) fn size(value: &Value) -> Option<Value> {
     let size = match value {
         Value::S(text) if text.is_ascii() => text.len(),

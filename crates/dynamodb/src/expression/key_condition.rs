@@ -10,7 +10,8 @@ use crate::limits::KEY_CONDITIONS_MAX;
 use crate::protocol::error::Result;
 use crate::value::Value;
 
-/// One test for each attribute, in the order of the request. Whether they are keys is for the schema to say.
+/// One test for each attribute, in the order of the request. The leader checks against the schema that the attributes
+/// are keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct KeyCondition(pub Vec<(String, KeyTest)>);
 
@@ -26,7 +27,7 @@ pub(crate) enum KeyTest {
 }
 
 impl KeyTest {
-    /// `None` if the order of keys can't answer it.
+    /// `None` if the test does not select a contiguous range of keys.
     pub(crate) fn new(test: Test, values: &[&Value]) -> Option<Self> {
         let value = |position: usize| values.get(position).map(|value| Value::clone(value));
         Some(match test {
@@ -64,7 +65,7 @@ impl KeyCondition {
     }
 }
 
-/// The one attribute among the operands of a test.
+/// The attribute among the operands of a test. Fails unless there is exactly one, at the top level.
 fn attribute_of(operands: &[Operand]) -> Result<&str> {
     let mut name = None;
     for operand in operands {

@@ -1,4 +1,5 @@
-//! The parameters that came before expressions. They have their own checks, and their names are never paths.
+//! The legacy conditional parameters, such as `Expected` and `AttributesToGet`, which predate expressions. They have
+//! their own checks, and their attribute names are never parsed as paths.
 
 use std::collections::BTreeSet;
 
@@ -19,12 +20,12 @@ use crate::value::messages::empty_name;
 /// One attribute's entry in `Expected`, a filter or `KeyConditions`.
 struct Comparison {
     test: Test,
-    /// `NOT_CONTAINS`.
+    /// True only for `NOT_CONTAINS`.
     is_negated: bool,
     values: Vec<Value>,
 }
 
-/// All but `KeyConditions`, which AWS checks last.
+/// Reads all legacy parameters but `KeyConditions`, which AWS checks last.
 pub(super) fn read(request: &Json<'_>, kind: RequestKind) -> Result<Expressions> {
     let mut all = Expressions::default();
     if kind == RequestKind::Update {
@@ -59,7 +60,8 @@ pub(super) fn key_condition(request: &Json<'_>) -> Result<KeyCondition> {
     tests.collect::<Result<_>>().map(KeyCondition)
 }
 
-/// Without those that are null. Of two with one name the last counts, as everywhere in a request.
+/// The entries of a map in the request, without those that are null. If a name is repeated, its last entry counts, as
+/// everywhere in a request.
 fn entries<'a, 'body>(request: &'a Json<'body>, member: &str) -> Vec<(&'a str, &'a Json<'body>)> {
     let mut seen = BTreeSet::new();
     let all = request.map(member).unwrap_or_default().iter().rev();
@@ -159,7 +161,7 @@ fn condition(
     }
 }
 
-/// An entry of `Expected` has a comparison, or else `Value` and `Exists`.
+/// Reads an entry of `Expected`, which has either a comparison, or `Value` and `Exists`.
 fn expectation(name: &str, json: &Json<'_>) -> Result<Comparison> {
     let (value, has_list, exists) = (json.get("Value"), json.has("AttributeValueList"), json.bool("Exists"));
     if value.is_some() && has_list {

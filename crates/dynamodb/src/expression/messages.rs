@@ -13,7 +13,7 @@ use crate::protocol::messages::invalid_parameter;
 use crate::value::Value;
 use crate::value::messages::Wording;
 
-/// The type that AWS gives a path.
+/// How AWS's errors name the type of a path, which may be any type.
 pub(crate) const ANY_TYPE: &str =
     "{S,SS,N,NS,B,BS,BOOL,NULL,L,M,HD,DOUBLE,FLOAT,HDS,FS,DOUBLESET,DICT,DECIMAL,INT,DECIMALSET,INTSET}";
 
@@ -90,7 +90,7 @@ pub(crate) fn undefined_value(placeholder: &str) -> Error {
     ))
 }
 
-/// Torc's own.
+/// AWS has no such error; the limit is Torc's own.
 pub(crate) fn names_repeated_too_often() -> Error {
     Error::validation(format!(
         "The repeated uses of expression attribute names stand for more than {REPEATED_NAME_BYTES_MAX} bytes"
@@ -116,7 +116,7 @@ pub(crate) fn redundant_parentheses() -> Error {
     Error::validation("The expression has redundant parentheses;")
 }
 
-/// Torc's own.
+/// AWS has no such error; the limit is Torc's own.
 pub(crate) fn too_many_parentheses() -> Error {
     Error::validation(format!(
         "The expression has more than {PARENTHESES_MAX} levels of parentheses;"
@@ -129,7 +129,7 @@ pub(crate) fn too_many_operators(count: usize) -> Error {
     ))
 }
 
-/// Torc's own.
+/// AWS has no such error; the limit is Torc's own.
 pub(crate) fn condition_too_long() -> Error {
     Error::validation(format!(
         "The condition has more than {CONDITION_OPERANDS_MAX} operands or operators"
@@ -166,7 +166,7 @@ pub(crate) fn path_too_deep(levels: usize) -> Error {
     ))
 }
 
-/// They `overlap` or `conflict`.
+/// `verb` is `overlap` or `conflict`.
 pub(crate) fn paths_clash(verb: &str, one: &impl Display, two: &impl Display) -> Error {
     Error::validation(format!(
         "Two document paths {verb} with each other; must remove or rewrite one of these paths; path one: {one}, \
@@ -180,7 +180,7 @@ pub(crate) fn unknown_function(name: &str) -> Error {
     Error::validation(format!("Invalid function name; function: {name}"))
 }
 
-/// In `a condition` or `an update`.
+/// `kind` is `a condition` or `an update`.
 pub(crate) fn foreign_function(kind: &str, name: &str) -> Error {
     Error::validation(format!(
         "The function is not allowed in {kind} expression; function: {name}"
@@ -305,14 +305,14 @@ pub(crate) fn no_key_in_a_condition() -> Error {
     Error::validation("Invalid condition in KeyConditionExpression: No key attribute specified")
 }
 
-/// Torc's own.
+/// AWS has no such error; the limit is Torc's own.
 pub(crate) fn too_many_key_conditions() -> Error {
     Error::validation(format!(
         "The number of query conditions exceeds the {KEY_CONDITIONS_MAX} attributes that a key can have"
     ))
 }
 
-// An update that meets its item.
+// Errors of applying an update to its item.
 
 pub(crate) fn missing_operand() -> Error {
     Error::validation("The provided expression refers to an attribute that does not exist in the item")

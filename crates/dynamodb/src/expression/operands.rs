@@ -1,4 +1,4 @@
-//! What AWS checks of an operator's operands before it reads an item.
+//! The checks that AWS makes on an operator's operands before it reads an item.
 
 use crate::expression::condition::{Operand, Term, Test};
 use crate::expression::messages;
@@ -10,7 +10,7 @@ use crate::value::messages::Wording;
 const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
 impl Term {
-    /// The caller has seen to it that the number of operands suits the test.
+    /// Builds a test after checking its operands. The caller has checked that their number suits the test.
     pub(crate) fn checked(test: Test, operands: Vec<Operand>, constants: &[Value], wording: Wording) -> Result<Self> {
         let (name, others) = (test.name(), operands.get(1..).unwrap_or_default());
         let value = |position: usize| operands.get(position)?.constant(constants);
@@ -49,7 +49,7 @@ impl Term {
     }
 }
 
-/// A path passes, since only the item can tell its type.
+/// Checks the types of constants and sizes. A path always passes, since its type depends on the item.
 pub(super) fn check_types(operator: &str, operands: &[Operand], constants: &[Value], allowed: &[&str]) -> Result<()> {
     let mut types = operands.iter().filter_map(|operand| match operand {
         Operand::Size(_) => Some("N"),
@@ -69,7 +69,7 @@ fn check_bounds(low: &Value, high: &Value) -> Result<()> {
     }
 }
 
-/// Otherwise one `IN` could compare the same two large values a hundred times.
+/// Removes duplicate candidates. Otherwise one `IN` could compare the same two large values a hundred times.
 fn distinct_candidates(operands: Vec<Operand>) -> Vec<Operand> {
     let mut kept = Vec::with_capacity(operands.len());
     for operand in operands {

@@ -11,7 +11,7 @@ pub(super) const KEY_CONDITION: &str = "KeyConditionExpression";
 pub(super) const PROJECTION: &str = "ProjectionExpression";
 pub(super) const UPDATE: &str = "UpdateExpression";
 
-/// What kind of request it is, and so which members it has.
+/// The kind of a request, which decides the expression parameters that it may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Get,
@@ -23,7 +23,7 @@ pub(crate) enum RequestKind {
 }
 
 impl RequestKind {
-    /// In the order in which errors list them.
+    /// The expression parameters of this kind of request, in the order in which errors list them.
     pub(super) fn expression_members(self) -> &'static [&'static str] {
         match self {
             Self::Get => &[PROJECTION],
@@ -45,10 +45,11 @@ impl RequestKind {
     }
 }
 
-/// Those of a request, of one action of a transaction, or of one table of a batch; in either style.
+/// The compiled expressions or legacy parameters of a request, of one action of a transaction, or of one table of a
+/// batch.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Expressions {
-    /// Of a write, or the filter of a Query or Scan.
+    /// The condition of a write, or the filter of a Query or Scan.
     pub condition: Option<Condition>,
     pub update: Option<Update>,
     pub projection: Option<Projection>,

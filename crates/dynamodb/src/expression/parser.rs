@@ -1,5 +1,5 @@
-//! The three grammars. They check syntax alone, as AWS reports that before anything else, and give nodes in postfix
-//! order.
+//! The grammars of conditions, updates and projections. They check only syntax, since AWS reports that before anything
+//! else, and produce nodes in postfix order.
 
 use crate::expression::condition::{Term, Test};
 use crate::expression::messages;
@@ -9,21 +9,21 @@ use crate::protocol::error::{Error, Result};
 
 #[derive(Debug)]
 pub(super) enum Node<'a> {
-    /// Its names, placeholders and indexes.
+    /// A document path, as the tokens of its names, placeholders and indexes.
     Path(Vec<Token<'a>>),
     Value(&'a str),
     /// A function, or `+` or `-`.
     Call {
         name: &'a str,
         operands: usize,
-        /// It stands where a condition does, and not for a value.
+        /// True if the call stands where a condition is expected, and not a value.
         is_condition: bool,
     },
-    /// With the number of its operands.
+    /// A test, with the number of its operands.
     Test(Test, usize),
     /// `AND`, `OR` or `NOT`.
     Logic(Term),
-    /// It takes a path, and a value unless it is `REMOVE`.
+    /// An action of an update, with its keyword. Its operands are a path and, unless it is `REMOVE`, a value.
     Action(&'static str),
     EndOfSection(&'static str),
 }
@@ -36,9 +36,9 @@ enum Shape {
     Complete,
 }
 
-/// It is small, and so are the frames of the recursion.
+/// Why parsing has failed. This is much smaller than an `Error`, which keeps the stack frames of the recursion small.
 pub(super) enum Fault {
-    /// Of the next token.
+    /// The next token is not allowed here.
     Unexpected,
     Redundant,
     TooDeep,
@@ -51,9 +51,10 @@ pub(super) struct Parser<'a> {
     tokens: Vec<Token<'a>>,
     /// The position of the next token.
     at: usize,
-    /// Open parentheses.
+    /// The number of open parentheses.
     depth: usize,
-    /// The first token of the group that was closed last, and the one after it.
+    /// The positions of the first token of the group that was closed last, and of the token after that group. They
+    /// reveal redundant parentheses.
     last_group: (usize, usize),
     nodes: Vec<Node<'a>>,
 }
@@ -98,7 +99,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Right after a parenthesis it `may_be_operand`.
+    /// `may_be_operand` is true right after an opening parenthesis, where a bare operand may stand instead of a
+    /// condition.
     fn disjunction(&mut self, may_be_operand: bool) -> Parsed<Shape> {
         let shape = self.conjunction(may_be_operand)?;
         while self.accept(Kind::Keyword("OR")) {
@@ -134,7 +136,7 @@ impl<'a> Parser<'a> {
         Ok(shape)
     }
 
-    /// What follows the first operand. Nothing need follow a function.
+    /// Parses the rest of a test after its first operand. A function call may be a whole test by itself.
     fn rest_of_test(&mut self) -> Parsed<()> {
         let node = if let Kind::Comparator(test) = self.peek() {
             self.at += 1;
@@ -207,7 +209,7 @@ impl<'a> Parser<'a> {
         });
     }
 
-    /// Those of a function or of `IN`, with their parentheses.
+    /// Parses the parenthesized operands of a function or of `IN`, and returns their number.
     fn operands(&mut self) -> Parsed<usize> {
         self.open()?;
         let count = self.list(|parser| parser.operand().map(drop))?;
@@ -243,7 +245,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// One or more, between commas.
+    /// Parses one or more elements separated by commas, and returns their number.
     fn list(&mut self, element: impl Fn(&mut Self) -> Parsed<()>) -> Parsed<usize> {
         let mut count = 0;
         while count == 0 || self.accept(Kind::Symbol(',')) {
@@ -265,7 +267,7 @@ impl<'a> Parser<'a> {
         Ok(shape)
     }
 
-    /// All recursion passes through here.
+    /// Takes an opening parenthesis. All recursion passes through here, so this bounds its depth.
     fn open(&mut self) -> Parsed<()> {
         self.expect(Kind::Symbol('('))?;
         self.depth += 1;
@@ -303,7 +305,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// AWS quotes the text from the token before to the one after.
+    /// The syntax error for the next token. AWS quotes the text from the token before it to the one after it.
     fn unexpected(&self) -> Error {
         let token = self.tokens[self.at];
         let start = match (self.at, token.kind) {

@@ -10,7 +10,7 @@ use crate::protocol::error::{Error, Result};
 use crate::storage::work::VISIT_NS;
 use crate::value::{Item, Value};
 
-/// In their order, the paths into a value follow the path of that value.
+/// A document path. In sorted order, the paths into a value directly follow the path of that value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Path {
     pub attribute: String,
@@ -38,13 +38,13 @@ impl Path {
         })
     }
 
-    /// What [`Self::get`] counts as.
+    /// The estimated work of [`Self::get`].
     pub(super) fn work_ns(&self) -> usize {
         let names = (0..self.levels()).map(|depth| self.key_at(depth).map_or(0, str::len));
         names.map(|bytes| VISIT_NS + bytes).sum()
     }
 
-    /// The name by which it leaves the map at this depth. The item is at depth 0.
+    /// The map key that the path follows at this depth, if it is one. The item itself is the map at depth 0.
     pub(super) fn key_at(&self, depth: usize) -> Option<&str> {
         let Some(step) = depth.checked_sub(1) else {
             return Some(&self.attribute);
@@ -66,7 +66,8 @@ impl Path {
         1 + self.steps.len()
     }
 
-    /// Two paths overlap if one leads into the other, and conflict if they take one value for a map and for a list.
+    /// The error if two paths clash. They overlap if one leads into the other, and conflict if one treats a value as a
+    /// map and the other as a list.
     fn clash(&self, later: &Self) -> Option<Error> {
         if self.attribute != later.attribute {
             return None;
@@ -84,11 +85,11 @@ impl Path {
     }
 }
 
-/// Finds the first path that clashes with an earlier one.
+/// Fails for the first path that overlaps or conflicts with an earlier one.
 pub(crate) fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path> + Clone) -> Result<()> {
     let mut seen = BTreeSet::<&Path>::new();
     for path in paths.clone() {
-        // If it clashes with any, it does with a neighbour.
+        // A path that clashes with any earlier one also clashes with a neighbour in sorted order.
         let neighbours = [
             seen.range::<&Path, _>(..path).next_back(),
             seen.range::<&Path, _>(path..).next(),
@@ -108,7 +109,7 @@ pub(crate) fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path> + Clone) 
     Ok(())
 }
 
-/// As errors show it: `[a, b, [2]]`.
+/// Formats a path as errors show it: `[a, b, [2]]`.
 impl fmt::Display for Path {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "[{}", self.attribute)?;

@@ -25,7 +25,8 @@ pub(super) struct Placeholders<'a> {
     pub wording: Wording,
     names: Entries<'a, &'a str>,
     values: Entries<'a, Value>,
-    /// Every path has its own copy of its names.
+    /// The bytes of names from their second use on. They are limited, because every path holds its own copy of its
+    /// names.
     repeated_name_bytes: usize,
 }
 
@@ -90,7 +91,7 @@ impl<'a> Placeholders<'a> {
     }
 }
 
-/// All keys are checked before any content.
+/// Reads one map of placeholders. All its keys are checked before any of its values.
 fn entries<'a, 'body, T>(
     request: &'a Json<'body>,
     member: &str,

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::expression::path::Path;
 use crate::value::{Item, Value};
 
-/// The paths are sorted. It walks the item and searches them, so it costs little more than decoding that item did.
+/// A sorted list of paths. Applying it walks the item and searches the paths, so it costs little more than decoding
+/// that item did.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Vec<Path>")]
 pub(crate) struct Projection(Vec<Path>);
@@ -23,7 +24,8 @@ impl Projection {
         self.0.iter()
     }
 
-    /// Elements of a list keep their order and close up. A map or list of which nothing is found is left out.
+    /// The projected part of an item. Selected elements of a list keep their order, without gaps. A map or list in
+    /// which nothing is selected is left out.
     pub(crate) fn of(&self, item: &Item) -> Item {
         of_members(item, &self.0, 0)
     }
@@ -44,7 +46,7 @@ fn of_members(members: &Item, paths: &[Path], depth: usize) -> Item {
     found.collect()
 }
 
-/// All `paths` lead to this value, or into it.
+/// The selected part of a value. All `paths` lead to this value, or into it.
 fn of_value(value: &Value, paths: &[Path], depth: usize) -> Option<Value> {
     if paths.first()?.levels() == depth {
         return Some(value.clone());

@@ -7,11 +7,12 @@ use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 
 impl Expressions {
-    /// The checks that AWS makes before it looks at the item or the key. `read` makes them too.
+    /// Refuses a mix of expressions and legacy parameters, and placeholders without an expression. AWS checks this
+    /// before the item or the key, so callers call it early; `read` calls it too.
     pub(crate) fn check_styles(request: &Json<'_>, kind: RequestKind) -> Result<()> {
         let present = |members: &'static [&str]| members.iter().copied().filter(|member| request.has(member));
         let expressions: Vec<_> = present(kind.expression_members()).collect();
-        // KeyConditions goes with any expression but its successor.
+        // `KeyConditions` may be combined with any expression but `KeyConditionExpression`.
         let clashes = |member: &&str| *member != "KeyConditions" || request.has(KEY_CONDITION);
         let legacy: Vec<_> = present(kind.legacy_members()).filter(clashes).collect();
         if !expressions.is_empty() && !legacy.is_empty() {

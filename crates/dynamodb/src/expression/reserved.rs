@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-/// In the order of the alphabet.
+/// Sorted alphabetically, for the binary search.
 const WORDS: &str = "\
     ABORT ABSOLUTE ACTION ADD AFTER AGENT AGGREGATE ALL ALLOCATE ALTER ANALYZE AND ANY ARCHIVE ARE ARRAY AS ASC \
     ASCII ASENSITIVE ASSERTION ASYMMETRIC AT ATOMIC ATTACH ATTRIBUTE AUTH AUTHORIZATION AUTHORIZE AUTO AVG BACK \
@@ -45,7 +45,7 @@ const WORDS: &str = "\
 
 static SORTED: LazyLock<Vec<&str>> = LazyLock::new(|| WORDS.split(' ').collect());
 
-/// In any case.
+/// True for a reserved word, in upper or lower case.
 pub(super) fn is_reserved(name: &str) -> bool {
     let capitals = || name.bytes().map(|byte| byte.to_ascii_uppercase());
     SORTED.binary_search_by(|word| word.bytes().cmp(capitals())).is_ok()

@@ -1,4 +1,4 @@
-//! What requests can't show: the parser's stack, and expressions as a faulty peer might send them.
+//! Tests of what no request can show: the parser's use of the stack, and expressions as a faulty peer might send them.
 
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_assert, prop_assert_eq, prop_oneof, proptest};
@@ -17,7 +17,7 @@ use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::value::{Item, Value, item_size};
 
-/// With the placeholders that the text has.
+/// Compiles an expression, in a request that defines the placeholders which its text uses.
 fn read(member: &str, text: &str) -> Result<Expressions> {
     let mut request = json!({ member: text });
     for (key, value) in [(":n", json!({"N": "1"})), (":l", json!({"L": [{"S": "x"}]}))] {
@@ -185,7 +185,9 @@ proptest! {
 
     #[test]
     fn any_actions_fail_or_change_only_their_attributes(actions in vec((paths(), prop_oneof![
-        Just(UpdateAction::Remove), (0..3_usize).prop_map(UpdateAction::Add), (0..3_usize).prop_map(UpdateAction::Delete),
+        Just(UpdateAction::Remove),
+        (0..3_usize).prop_map(UpdateAction::Add),
+        (0..3_usize).prop_map(UpdateAction::Delete),
         vec(prop_oneof![
             paths().prop_map(FormulaTerm::Path), (0..3_usize).prop_map(FormulaTerm::Constant),
             select(&[FormulaTerm::IfNotExists, FormulaTerm::ListAppend, FormulaTerm::Minus][..]),

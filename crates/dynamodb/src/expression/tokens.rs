@@ -1,26 +1,26 @@
-//! The tokens of all kinds of expressions. Any text has tokens: a stray character is one, which no grammar takes.
+//! The lexer for all kinds of expressions. It never fails: a stray character becomes a token that no grammar accepts.
 
 use crate::expression::condition::Test;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Of an attribute or a function.
+    /// The name of an attribute or a function.
     Name,
     /// `#name`
     NamePlaceholder,
     /// `:value`
     ValuePlaceholder,
-    /// Without leading zeros.
+    /// An integer without leading zeros.
     Digits,
     Comparator(Test),
-    /// In capitals.
+    /// A keyword, normalized to upper case.
     Keyword(&'static str),
     Symbol(char),
     End,
 }
 
 const KEYWORDS: [&str; 9] = ["AND", "OR", "NOT", "BETWEEN", "IN", "SET", "REMOVE", "ADD", "DELETE"];
-/// The longer ones come first.
+/// The longer comparators come first, so that `<=` is not read as `<`.
 const COMPARATORS: [Test; 6] = [Test::Ne, Test::Le, Test::Ge, Test::Eq, Test::Lt, Test::Gt];
 
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub(super) struct Token<'a> {
     pub start: usize,
 }
 
-/// The last is `End`.
+/// Splits a text into tokens, of which the last is `End`.
 pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
     let (mut tokens, mut rest) = (Vec::new(), text);
     loop {
@@ -45,7 +45,7 @@ pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
     }
 }
 
-/// How many letters, digits and underscores it begins with.
+/// The number of letters, digits and underscores with which the text begins.
 pub(super) fn word_length(text: &str) -> usize {
     (text.bytes())
         .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')

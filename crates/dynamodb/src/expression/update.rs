@@ -1,4 +1,5 @@
-//! Updates, and the items that they make. All that an update reads, also a position in a list, is of the old item.
+//! Compiled updates, and how they are applied. Everything that an update reads, even a position in a list, refers to
+//! the old item.
 
 use std::borrow::Cow;
 
@@ -12,29 +13,31 @@ use crate::protocol::error::{Error, Result};
 use crate::value::messages::nested_too_deeply;
 use crate::value::{Item, Value};
 
-/// No two targets overlap, so its cost is linear in its own size and the item's. The default changes nothing.
+/// A compiled update. No two of its targets overlap, so its cost is linear in its own size and the item's. The default
+/// changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Update {
     actions: Vec<(Path, UpdateAction)>,
-    /// Each is here once, however often it is used.
+    /// The values that actions refer to by position. A value is stored once, however often it is used.
     constants: Vec<Value>,
-    /// `AttributeUpdates` has its own text for a value of the wrong type.
+    /// True for `AttributeUpdates`, which has its own error text for a value of the wrong type.
     is_legacy: bool,
 }
 
-/// The numbers are positions among the constants.
+/// What an update does to one target. The numbers are positions in the update's constants.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum UpdateAction {
-    /// A formula in postfix form.
+    /// Sets the target to the result of a formula in postfix form.
     Set(Vec<FormulaTerm>),
     Remove,
-    /// To a number or a set; also to a list, which only `AttributeUpdates` allows.
+    /// Adds to a number or a set, or to a list, which only `AttributeUpdates` allows.
     Add(usize),
-    /// From a set.
+    /// Deletes members from a set.
     Delete(usize),
 }
 
-/// A path or a constant pushes a value; the others replace the last two.
+/// One step of a formula in postfix form. A path or a constant pushes a value onto a stack; the operators replace the
+/// top two.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum FormulaTerm {
     Path(Path),
@@ -45,7 +48,7 @@ pub(crate) enum FormulaTerm {
     Minus,
 }
 
-/// An action with its value.
+/// An action whose value has been computed.
 enum ResolvedAction<'a> {
     Set(Value),
     Remove,
@@ -53,8 +56,8 @@ enum ResolvedAction<'a> {
     Delete(&'a Value),
 }
 
-/// The bytes that an update may still copy. All that it copies ends up in the new item, so one that would make that too
-/// large fails before it has allocated much.
+/// The bytes that an update may still copy. Everything it copies ends up in the new item, so an update that would make
+/// the item too large fails before it has allocated much.
 struct CopyBudget(usize);
 
 impl CopyBudget {
@@ -63,7 +66,8 @@ impl CopyBudget {
         Ok(())
     }
 
-    /// `shared` of its bytes are not repeated in the result.
+    /// Takes ownership of a value, and charges for it if that needs a copy. `shared` bytes of its size are not charged,
+    /// since the result does not repeat them.
     fn copy(&mut self, value: Cow<'_, Value>, shared: usize) -> Result<Value> {
         if let Cow::Borrowed(value) = value {
             self.take(value.size().saturating_sub(shared))?;
@@ -114,7 +118,7 @@ impl Update {
         })
     }
 
-    /// Such an update does not create an item.
+    /// True if all actions are `REMOVE` or `DELETE`. Such an update does not create an item.
     pub(crate) fn only_removes(&self) -> bool {
         let removes =
             |(_, action): &(Path, UpdateAction)| matches!(action, UpdateAction::Remove | UpdateAction::Delete(_));
@@ -127,7 +131,8 @@ impl Update {
         Projection::new(self.targets().cloned().collect()).of(item)
     }
 
-    /// The new item. It is not nested too deeply, but may be up to twice as large as an item may be.
+    /// Returns the new item. Its nesting is within the limit, but the caller must check its size, which may be up to
+    /// twice the limit.
     pub(crate) fn apply(&self, old: &Item) -> Result<Item> {
         let mut budget = CopyBudget(ITEM_BYTES_MAX);
         let mut changes = Vec::with_capacity(self.actions.len());
@@ -169,7 +174,7 @@ impl Update {
         budget.copy(stack.pop().flatten().ok_or_else(messages::missing_operand)?, 0)
     }
 
-    /// The changes are sorted, and all lead into this map.
+    /// Applies changes to a map. They are sorted, and all lead into this map.
     fn change_members(&self, members: Item, changes: &mut [(&Path, ResolvedAction<'_>)], depth: usize) -> Result<Item> {
         let mut new = Vec::with_capacity(members.len() + 1);
         let mut rest = members.into_iter().peekable();
@@ -184,7 +189,7 @@ impl Update {
         Ok(new.into())
     }
 
-    /// What is set beyond the end is appended, in the order of its indexes.
+    /// Applies changes to a list. Values that are set beyond its end are appended, in the order of their indexes.
     fn change_list(
         &self,
         list: Vec<Value>,
@@ -203,7 +208,8 @@ impl Update {
         Ok(new)
     }
 
-    /// Either one change is of this value, or all lead into it.
+    /// The new value at one position; `None` if it is removed. Either a single change targets this value, or all
+    /// changes lead into it.
     fn changed(
         &self,
         old: Option<Value>,
@@ -242,7 +248,7 @@ impl Update {
         })
     }
 
-    /// An emptied set goes away.
+    /// Deletes members from a set; `None` if that empties it, which removes the attribute.
     fn delete(&self, old: Value, unwanted: &Value) -> Result<Option<Value>> {
         match (old, unwanted) {
             (Value::Ss(old), Value::Ss(unwanted)) => Ok(old.without(unwanted).map(Value::Ss)),

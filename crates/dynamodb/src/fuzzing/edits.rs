@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::samples::{SAMPLES, last_step, pointers};
 
-/// Choices. Once the bytes are used up, each is the first.
+/// Makes choices from the fuzzer's bytes. Once the bytes are used up, it always takes the first option.
 pub(super) struct Dice<'a>(pub &'a [u8]);
 
 impl Dice<'_> {
@@ -36,7 +36,7 @@ const NUMBERS: &[&str] = &[
     "99999999999999999999999999999999999999",
     "0.5",
 ];
-/// Around the limits of names and keys.
+/// Lengths around the limits of names and keys.
 const LENGTHS: &[usize] = &[0, 1, 255, 256, 1_024, 1_025, 2_048, 2_049, 5_000];
 
 pub(super) fn json(request: &mut Value, dice: &mut Dice<'_>) {
@@ -75,7 +75,7 @@ pub(super) fn json(request: &mut Value, dice: &mut Dice<'_>) {
     }
 }
 
-/// Changes its words, with those of other samples.
+/// Replaces some words of a text with words from itself, from other samples, or from the fuzzer's bytes.
 pub(super) fn text(old: &str, dice: &mut Dice<'_>) -> String {
     let (index, pointer) = dice.pick(&SAMPLES.texts);
     let other = SAMPLES.requests[*index].body.pointer(pointer).and_then(Value::as_str);
@@ -87,7 +87,7 @@ pub(super) fn text(old: &str, dice: &mut Dice<'_>) -> String {
     words.concat()
 }
 
-/// Each run of letters and digits, and each other character.
+/// Splits a text into runs of letters and digits, and single other characters.
 fn words(text: &str) -> Vec<String> {
     let is_letter = |letter: &char| letter.is_alphanumeric() || "_:#".contains(*letter);
     let letters: Vec<char> = text.chars().collect();
@@ -104,7 +104,7 @@ pub(super) fn bytes(old: &[u8], dice: &mut Dice<'_>) -> Vec<u8> {
         match (dice.below(6), bytes.get_mut(at)) {
             (0 | 1, Some(byte)) => *byte = dice.below(8) as u8,
             (2, Some(byte)) => *byte ^= 1 << dice.below(8),
-            // The greatest number of so many bytes, in LEB128.
+            // A huge number in LEB128, with 1, 4 or 9 continuation bytes.
             (3, Some(_)) => drop(bytes.splice(at..=at, [0xff].repeat(*dice.pick(&[1, 4, 9])).into_iter().chain([1]))),
             (4, _) => splice(&mut bytes, dice.pick(&SAMPLES.jobs).1.as_bytes(), dice),
             _ => splice(&mut bytes, old, dice),
@@ -113,7 +113,7 @@ pub(super) fn bytes(old: &[u8], dice: &mut Dice<'_>) -> Vec<u8> {
     bytes
 }
 
-/// Replaces a few elements with a few of the donor's, now and then with these many times over.
+/// Replaces a few elements with a few of the donor's, which are sometimes repeated many times.
 fn splice<T: Clone>(all: &mut Vec<T>, donor: &[T], dice: &mut Dice<'_>) {
     let mut range = |length: usize| {
         let start = dice.below(length + 1);

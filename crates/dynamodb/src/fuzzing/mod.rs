@@ -20,10 +20,10 @@ use crate::fuzzing::edits::Dice;
 use crate::fuzzing::samples::{CALLER, SAMPLES, Sample};
 use crate::value::{StoredItem, write_item};
 
-/// Stands for the leader's limit on a job's time.
+/// The steps after which a job is aborted. This stands in for the leader's limit on a job's time.
 const STEPS_MAX: usize = 2_000;
 
-/// A few requests in a row. Answers how many succeeded, as the other targets do.
+/// Sends a few edited requests in a row. Returns how many succeeded, as the other targets do.
 pub fn request(data: &[u8]) -> usize {
     let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let operation = &dice.pick(&SAMPLES.requests).operation;
@@ -40,17 +40,17 @@ pub fn request(data: &[u8]) -> usize {
     served
 }
 
-/// The text of an expression of any kind.
+/// Fuzzes the text of an expression of any kind.
 pub fn expression(data: &[u8]) -> usize {
     text(data, "Expression")
 }
 
-/// The text of a PartiQL statement.
+/// Fuzzes the text of a PartiQL statement.
 pub fn statement(data: &[u8]) -> usize {
     text(data, "Statement")
 }
 
-/// Edits a member whose name ends so.
+/// Fuzzes a text member whose name has this ending.
 fn text(data: &[u8], ending: &str) -> usize {
     let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let all: Vec<_> = SAMPLES
@@ -79,7 +79,7 @@ fn text(data: &[u8], ending: &str) -> usize {
     served
 }
 
-/// Jobs from a faulty peer.
+/// Runs edited jobs, as a faulty peer might send them.
 pub fn job(data: &[u8]) -> usize {
     let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let mut served = run(&mut bucket, data.to_vec());
@@ -91,7 +91,7 @@ pub fn job(data: &[u8]) -> usize {
     served
 }
 
-/// Stored items and replies, and a damaged record under the samples.
+/// Decodes the bytes as a stored item and as a reply, and then runs sample jobs on a bucket with a damaged record.
 pub fn record(data: &[u8]) -> usize {
     let (mut dice, mut bucket) = (Dice(data), samples::bucket());
     let names: Vec<_> = bucket.0.records.keys().cloned().collect();
@@ -118,7 +118,7 @@ pub fn record(data: &[u8]) -> usize {
     served
 }
 
-/// 1 if it succeeds.
+/// Sends a request and checks its response. Returns 1 if the request succeeds.
 fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> usize {
     let before = samples::records(bucket);
     let response = samples::send(bucket, operation, body);
@@ -135,7 +135,7 @@ fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> usize {
     (response.status == 200).into()
 }
 
-/// 1 if it succeeds.
+/// Runs a job and checks that a read writes nothing. Returns 1 if the job succeeds.
 fn run(bucket: &mut InMemory, bytes: Vec<u8>) -> usize {
     let languages = Languages::default().with(DynamoDb);
     let Some(job) = Job::from_bytes(bytes.into()).and_then(|job| languages.check(job)) else {

@@ -1,4 +1,4 @@
-//! A pool with tables and items, and valid requests of every operation to it.
+//! A bucket with tables and items, and valid requests of every operation to it.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -21,7 +21,7 @@ pub(super) const CALLER: Caller<'static> = Caller {
     visible: None,
 };
 
-/// What the names of the database's answers to the last calls begin with.
+/// The prefix of the records in which the database stores its answers to recent calls.
 const ANSWERS: &[u8] = b"\0\0A";
 
 #[derive(Deserialize)]
@@ -31,13 +31,13 @@ pub(super) struct Sample {
 }
 
 pub(super) struct Samples {
-    /// Each succeeds on the pool as it is at first.
+    /// Requests of which each succeeds on the initial bucket.
     pub requests: Vec<Sample>,
-    /// Each with the index of its request.
+    /// The jobs that the requests compile to, each with the index of its request.
     pub jobs: Vec<(usize, Job)>,
-    /// The index of a request, and the pointer to a string in it.
+    /// Every string in any request, as the request's index and a JSON pointer.
     pub texts: Vec<(usize, String)>,
-    /// Every value in any request, with the last step to it.
+    /// Every value in any request, with the last step of its JSON pointer.
     pub parts: Vec<(String, Value)>,
     records: BTreeMap<Name, Bytes>,
 }
@@ -82,7 +82,7 @@ pub(super) fn bucket() -> InMemory {
     bucket
 }
 
-/// Without the database's own, such as its answers to the last calls.
+/// The bucket's records without the database's own, such as its answers to recent calls.
 pub(super) fn records(bucket: &InMemory) -> BTreeMap<Name, Bytes> {
     let mut records = bucket.0.records.clone();
     records.split_off(&[0, 1][..])
@@ -96,7 +96,7 @@ pub(super) fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> Respo
     bucket.request(&target(operation), body, &CALLER)
 }
 
-/// To the value itself, and to all in it.
+/// JSON pointers to the value itself, and to everything in it.
 pub(super) fn pointers(json: &Value) -> Vec<String> {
     let children: Vec<(String, &Value)> = match json {
         Value::Object(members) => (members.iter())
@@ -116,7 +116,7 @@ pub(super) fn last_step(pointer: &str) -> &str {
     pointer.rsplit('/').next().unwrap_or_default()
 }
 
-/// Otherwise most edited expressions would fail for them alone.
+/// Removes unused placeholders, for which most edited expressions would otherwise fail.
 pub(super) fn drop_unused_placeholders(json: &mut Value) {
     let Value::Object(members) = json else {
         return json

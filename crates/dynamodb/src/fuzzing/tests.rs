@@ -41,7 +41,7 @@ fn edited_jobs_cause_no_panic() {
 #[test]
 fn damaged_records_cause_no_panic() {
     survives(super::record);
-    // A table's counts at the highest number.
+    // This input sets a table's counts to the highest number.
     super::record(b"\x64\xec\xc5\x03\x9b\xc0");
 }
 
@@ -65,7 +65,7 @@ fn every_operation_has_samples_and_they_succeed() {
     }
 }
 
-/// Each title on a line, and below it the bytes, escaped.
+/// Compares entries with a golden file, which has each title on a line and the escaped bytes below it.
 #[track_caller]
 fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u8])>) {
     let mut text = String::new();
@@ -87,7 +87,7 @@ fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u
     );
 }
 
-/// Nodes of two releases serve side by side during an upgrade.
+/// Jobs must keep their encoding, because nodes of two releases serve side by side during an upgrade.
 #[test]
 fn jobs_keep_their_bytes() {
     let inventory = crate::dispatch::job::inventory(None).job;

@@ -1,8 +1,8 @@
-//! Stored replies, so that a write which is sent again applies once. A reply is stored by the job of its write, and
-//! counts for ten minutes of the group's time. Numbers are LEB128.
+//! The records that store replies, and their cleanup. A reply is stored atomically by the job of its write, and is
+//! valid for ten minutes of the group's time. Numbers are LEB128.
 //!
 //! ```text
-//! name:     pool | 'A' | place | 'A' for an attempt, or 'T' for a token | id (16)
+//! name:     SYSTEM | 'A' | hash prefix | 'A' for an attempt, or 'T' for a token | id (16)
 //! attempt:  time | its number | then, unless the reply is `{}`: unprocessed writes | HTTP status | reply
 //! token:    time | hash of the request (16) | the reply to a repeat
 //! ```
@@ -17,13 +17,13 @@ use torc_txn::{Name, Range};
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, HashPrefix, REPLIES, SYSTEM, Slot};
 
-/// As long as AWS honours a `ClientRequestToken`. SDKs give up long before.
+/// A reply is kept as long as AWS honours a `ClientRequestToken`. SDKs stop retrying long before.
 const KEPT_MS: u64 = 600_000;
-/// The records are not ordered by time, so the sweep reads them all in each pass. It begins none sooner than this
-/// after the last.
+/// The least time between the starts of two passes of the sweep. The records are not ordered by time, so each pass
+/// reads them all.
 const PASS_GAP_MS: u64 = KEPT_MS / 2;
-/// For each record that is stored during a pass, the pass reads at least so many. Under a steady load of any rate, half
-/// of those are then old enough, and there are a third more records than ten minutes bring.
+/// For each record that is stored during a pass, the pass reads at least this many. Under a steady load of any rate,
+/// half of the records read have then expired, and a third more records exist than are written in ten minutes.
 const READS_PER_RECORD: usize = 2;
 pub(crate) const ATTEMPT: u8 = b'A';
 pub(super) const TOKEN: u8 = b'T';
@@ -32,7 +32,7 @@ pub(crate) fn record_name(hash_prefix: HashPrefix, kind: u8, id: [u8; 16]) -> Na
     names::at(SYSTEM, REPLIES, hash_prefix, &[&[kind][..], &id].concat())
 }
 
-/// What follows the time in a record that still counts.
+/// Reads a record without its leading timestamp; `None` if it is absent or has expired.
 pub(crate) async fn load(bucket: &Bucket, name: &Name) -> Option<Bytes> {
     let record = bucket.tx.get(name).await?;
     let mut from = Reader::new(&record);
@@ -51,7 +51,7 @@ pub(crate) fn store(bucket: &Bucket, name: Name, encode: impl FnOnce(&mut Vec<u8
     on_record(bucket);
 }
 
-/// One has been stored.
+/// Tells the sweep that a reply has been stored.
 pub(crate) fn on_record(bucket: &Bucket) {
     let (memo, now_ms) = (bucket.tx.memo::<RefCell<SweepProgress>>(), bucket.tx.moment().time_ms);
     let mut progress = memo.borrow_mut();
@@ -59,22 +59,22 @@ pub(crate) fn on_record(bucket: &Bucket) {
     progress.reads_owed += READS_PER_RECORD;
 }
 
-/// Where the sweep stands. A new leader begins with a pass.
+/// The leader's progress in deleting expired replies. A new leader begins with a pass.
 #[derive(Clone, Default)]
 struct SweepProgress {
-    /// Where the running pass goes on.
+    /// The name at which the running pass continues; `None` between passes.
     from: Option<Name>,
-    /// Of the records that the running or last pass has left, and those that were stored since it began.
+    /// The earliest expiry among the records that the running or last pass has left, and those stored since it began.
     first_expiry_ms: u64,
     rests_until_ms: u64,
     reads_owed: usize,
 }
 
-/// Deletes the old records of one page; true if it must go on at once, to keep up with the writers. It reads nothing
-/// while no record is old.
+/// Deletes the expired records of one page. Returns true if the sweep must continue at once to keep up with the
+/// writers. It reads nothing while no record has expired.
 pub(crate) async fn sweep(bucket: &Bucket) -> bool {
     let (memo, now_ms) = (bucket.tx.memo::<RefCell<SweepProgress>>(), bucket.tx.moment().time_ms);
-    // An abort takes the deletions back, so the progress counts only at the end.
+    // An abort rolls the deletions back, so this works on a copy of the progress and saves it only at the end.
     let mut progress = memo.borrow().clone();
     if progress.from.is_none() {
         if now_ms < progress.first_expiry_ms.max(progress.rests_until_ms) {

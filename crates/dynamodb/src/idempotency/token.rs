@@ -14,7 +14,7 @@ use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::Hash;
 
-/// A `ClientRequestToken`.
+/// The hash of a token and its access key, and the hash of the request that was sent under the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClientRequestToken {
     id: [u8; 16],
@@ -22,7 +22,8 @@ pub(crate) struct ClientRequestToken {
 }
 
 impl ClientRequestToken {
-    /// `compiled` stands for the request's parameters, since SDKs write the members of a map in any order.
+    /// The token of a request, if it has one. Requests are compared by their `compiled` form and not by their JSON,
+    /// since SDKs write the members of a map in any order.
     pub(crate) fn of(request: &Json<'_>, caller: &Caller<'_>, compiled: &impl Serialize) -> Option<Self> {
         let token = request.text("ClientRequestToken")?;
         let id = fingerprint(&[caller.access_key.as_bytes(), token.as_bytes()]);
@@ -30,7 +31,7 @@ impl ClientRequestToken {
         Some(Self { id, request })
     }
 
-    /// The reply to this request, if a transaction has been applied under the token.
+    /// The stored reply, if a transaction has been applied under this token. Fails if that was a different request.
     pub(crate) async fn recall(&self, bucket: &Bucket) -> Result<Option<Reply>> {
         let record = load(bucket, &self.name())
             .await

@@ -16,8 +16,8 @@ pub(crate) struct IndexEntry {
     pub item: StoredItem,
 }
 
-/// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
-/// that can't be such a key.
+/// The item's entry in an index. There is none if the item lacks one of the index's keys, or predates the index and has
+/// a value that is invalid as such a key.
 pub(crate) async fn entry(
     bucket: &Bucket,
     table: &Table,

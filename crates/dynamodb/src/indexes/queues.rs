@@ -1,10 +1,10 @@
-//! Keeps global indexes up to date in a split pool. A write that can't reach an entry's slot queues the entry's name in
-//! the item's slot. A *delivery* locks both, and makes the entry what the item then calls for. So deliveries need no
-//! order, can be repeated, and a split moves the queue with the items. A repair (`sweep::repair`) also queues in the
-//! entry's slot, and the two slots then change places in the name.
+//! Keeps global indexes up to date in a split bucket. A write that can't reach an entry's slot queues the entry's name
+//! in the item's slot. A *delivery* locks both slots, and derives the entry from the item as it is then. So deliveries
+//! need no order and can be repeated, and a split moves the queue with the items. A repair (`sweep::repair`) also
+//! queues in the entry's slot; the two slots are then swapped in the name.
 //!
 //! ```text
-//! index | 'Q', or 'P' for a backfill | the item's slot, as a place | the entry's slot (2) | id (16)      both names
+//! index | 'Q', or 'P' for a backfill | the item's slot, as a prefix | the entry's slot (2) | id (16)      both names
 //! ```
 
 use std::cell::RefCell;
@@ -32,14 +32,14 @@ use crate::storage::schema::{Scope, Table};
 use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, table_of};
 use crate::value::StoredItem;
 
-/// A delivery locks two slots for each.
+/// The most entries in one delivery, which locks two slots for each.
 const DELIVERY_ENTRIES: usize = 256;
-/// With more than so many in a group's queues, it refuses writes that would add to them.
+/// With more entries than this in its queues, a group refuses writes that would add to them.
 const QUEUED_MAX: usize = 100_000;
 /// The longest wait for a delivery before the next is asked for, in milliseconds.
 const PAUSE_MS_MAX: u64 = 2_000;
 
-/// Brings entries in line with their items.
+/// A job that brings queued index entries in line with their items.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Delivery(Vec<Queued>);
 
@@ -54,25 +54,27 @@ struct Queued {
 /// What a leader knows of its group's queues.
 #[derive(Default)]
 struct Queues {
-    /// Each with the slot of its entry, so that a delivery goes to few groups.
+    /// The names of the queue records, ordered by the slot of their entry, so that a delivery involves few groups.
     names: BTreeSet<(Slot, Name)>,
-    /// How many of those each index's backfill has queued.
+    /// How many of those records each index's backfill has queued.
     of_backfills: BTreeMap<TableNumber, usize>,
     /// Where the next delivery begins.
     from: Option<(Slot, Name)>,
-    /// A delivery is under way, unless it has taken until then.
+    /// While a delivery is under way, the time at which the next may begin even so; otherwise 0.
     busy_until_ms: u64,
-    /// How long the last delivery was given.
+    /// How much time the last delivery was given.
     pause_ms: u64,
-    /// The indexes whose queues may have more, and where the search goes on.
+    /// The indexes whose queues may have records that are not in `names`, each with the name at which its search
+    /// continues.
     unsearched: BTreeMap<TableNumber, Name>,
-    /// Where a new leader's search for indexes goes on; empty at first.
+    /// The schema at which a new leader's search for global indexes continues; empty at first.
     schemas_from: Name,
     knows_indexes: bool,
     search_due_ms: u64,
 }
 
-/// Gives an entry of this item's a new value, or deletes it: at once if the job can, and else through a queue.
+/// Writes or deletes an index entry of the given item. That happens at once if the job can reach the entry's slot, and
+/// otherwise through a queue.
 pub(crate) async fn set_or_queue(
     bucket: &Bucket,
     table: &Table,
@@ -88,14 +90,16 @@ pub(crate) async fn set_or_queue(
     enqueue(bucket, item, &name, queue, Slot::of(item), slot);
 }
 
-/// For a group that has an entry, and can't see whether its item still calls for it.
+/// Queues an entry in its own slot. This is for a group that has the entry, but can't see whether the item still calls
+/// for it.
 pub(crate) fn queue_at_entry(bucket: &Bucket, item: &Name, entry: &Name) {
     enqueue(bucket, item, entry, BACKFILL_QUEUE, Slot::of(entry), Slot::of(item));
 }
 
 fn enqueue(bucket: &Bucket, item: &Name, entry: &Name, queue: u8, own: Slot, other: Slot) {
     let index = TableNumber::of(entry).expect("it is an entry's");
-    // A restore gives the table and the index other numbers.
+    // The record omits the first three bytes of both names, since a restore gives the table and the index other
+    // numbers.
     let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
     let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
     bucket
@@ -131,7 +135,7 @@ impl Queued {
         })
     }
 
-    /// Answers the bytes of the item.
+    /// Brings the entry in line with its item, and deletes the queue record. Returns the bytes of the item.
     async fn deliver(&self, bucket: &Bucket) -> Result<usize> {
         let Self {
             name,
@@ -165,7 +169,7 @@ impl Queued {
 }
 
 impl Command for Delivery {
-    /// No client can ask for it.
+    /// Only the sweep sends this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -176,7 +180,7 @@ impl Command for Delivery {
 
     async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
         for Queued { table, item, entry, .. } in &self.0 {
-            // The schema then comes with the locks.
+            // Reading the schema while planning makes the transaction fetch it along with its locks.
             drop(bucket.find(table).await);
             plan.read(item.clone());
             plan.read(entry.clone());
@@ -201,7 +205,7 @@ impl Queues {
         let (Some(index), Some(slot)) = (TableNumber::of(name), names::rest(name).first_chunk()) else {
             return;
         };
-        // The name may share the memory of a whole job.
+        // The name is copied, because it may be a slice that would keep a whole job in memory.
         let key = (Slot(u16::from_be_bytes(*slot)), Bytes::copy_from_slice(name));
         let change = match is_there {
             true if self.names.len() >= 2 * QUEUED_MAX => return drop(self.unsearched.insert(index, Name::new())),
@@ -215,8 +219,8 @@ impl Queues {
         }
     }
 
-    /// True if the last delivery has not ended. It may still wait for locks, for which this one will compete, so each
-    /// is given twice as long.
+    /// Notes the start of a delivery, and returns true if the last one has not ended. That one may still wait for
+    /// locks, for which the new one will compete, so each is given twice as long as the one before.
     fn begin_delivery(&mut self, now_ms: u64) -> bool {
         let has_failed = self.busy_until_ms > 0;
         let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
@@ -234,7 +238,7 @@ impl Queues {
     }
 }
 
-/// A job has written or deleted a record of a queue. True if the next delivery is due at once.
+/// Notes that a job has written or deleted a queue record. Returns true if the next delivery is due at once.
 pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
     let queues = bucket.tx.memo::<RefCell<Queues>>();
     let mut queues = queues.borrow_mut();
@@ -246,7 +250,8 @@ pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted
     !is_there && (queues.names.len() >= DELIVERY_ENTRIES || name[2] == BACKFILL_QUEUE)
 }
 
-/// A restore may have brought queues with the table.
+/// Schedules a search of the queues of a table whose schema was written, since a restore may have brought queue records
+/// with it.
 pub(crate) fn on_schema(bucket: &Bucket, name: &[u8], record: &Bytes) {
     let table = str::from_utf8(names::rest(name)).ok();
     if let Some(table) = table.and_then(|table| bucket.decode_schema(table, record).ok()) {
@@ -269,14 +274,16 @@ pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> 
     is_known.then(|| queues.of_backfills.get(&index).copied().unwrap_or(0))
 }
 
-/// Delivers what lies within the group, and asks for a transaction for the rest. True if more is due at once.
+/// Delivers the entries that lie within the group, and submits a transaction for the rest. Returns true if more is due
+/// at once.
 pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
     let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.moment().time_ms);
     let is_searching = search(bucket, &queues).await;
     if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
         return is_searching;
     }
-    // A damaged record may be why the last delivery has failed. Looking for that takes longer.
+    // A damaged record may be why the last delivery has failed. Reads that tolerate damage are slower, so they are used
+    // only then.
     let has_failed = queues.borrow_mut().begin_delivery(now_ms);
     let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
     let (mut apart, mut bytes) = (Vec::new(), 0);
@@ -315,7 +322,8 @@ pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
     if apart.is_empty() {
         queues.borrow_mut().busy_until_ms = 0;
     }
-    // Damage in another group's item can't be seen from here, and must not hold up the entries of this group's writes.
+    // Entries that a repair has queued go in a delivery of their own. Their items lie in other groups, where damage
+    // can't be seen from here, and must not hold up the entries of this group's writes.
     let (own, foreign) = (apart.into_iter()).partition(|queued| Slot::of(&queued.name) == Slot::of(&queued.item));
     for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
         submit(Delivery(delivery));

@@ -29,20 +29,21 @@ pub(crate) struct Write {
     pub table: TableName,
     pub action: WriteAction,
     pub condition: Option<Condition>,
-    /// A false condition is answered with the item.
+    /// If the condition fails, the error includes the item (`ReturnValuesOnConditionCheckFailure`).
     pub returns_old_on_failure: bool,
 }
 
-/// Each has an item or a key.
+/// What a write does. Each variant holds the whole item or its key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum WriteAction {
     Put(StoredItem),
-    /// It fails if the item exists.
+    /// A put that fails if the item exists.
     Insert(StoredItem),
     Update(Item, Update),
     Delete(Item),
     Check(Item),
-    /// A put of an item that may be older than a global index, and not fit its key.
+    /// A put of an item from a backup. The item may predate a global index, and so have a value that is invalid as that
+    /// index's key.
     Restore(StoredItem),
 }
 
@@ -50,7 +51,7 @@ pub(crate) enum WriteAction {
 pub(crate) struct Written {
     pub old: Option<StoredItem>,
     pub new: Option<StoredItem>,
-    /// Of an update: the attributes of both.
+    /// The decoded attributes of both; only an update has them.
     pub updated: Option<Updated>,
 }
 
@@ -79,7 +80,7 @@ impl From<Failure> for Error {
     }
 }
 
-/// A member of the request that is an item or a key.
+/// Reads a member of the request that is an item or a key.
 pub(super) fn attributes(request: &Json<'_>, member: &str) -> Result<Item> {
     item_from_json(request.get(member).unwrap_or(&Json::Null))
 }
@@ -92,7 +93,7 @@ pub(super) fn check_size(item: &StoredItem) -> Result<()> {
 }
 
 impl WriteAction {
-    /// Its key, or what its item has of the keys of the table and its indexes.
+    /// The action's key. For a put, the attributes of its item that are keys of the table or of an index.
     pub(crate) async fn keys(&self, bucket: &Bucket, table: &Table) -> Result<Cow<'_, Item>> {
         match self {
             Self::Put(item) | Self::Insert(item) | Self::Restore(item) => {
@@ -102,7 +103,7 @@ impl WriteAction {
         }
     }
 
-    /// Of its item or its key.
+    /// The size of the action's item or key.
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Put(item) | Self::Insert(item) | Self::Restore(item) => item.size(),
@@ -117,7 +118,7 @@ impl WriteAction {
         }
     }
 
-    /// A full disk refuses it.
+    /// True if the action must be refused while the disk is full.
     fn adds_data(&self) -> bool {
         match self {
             Self::Put(_) | Self::Insert(_) | Self::Restore(_) => true,
@@ -128,7 +129,8 @@ impl WriteAction {
 }
 
 impl Write {
-    /// The grant to write includes reading, so a condition or a returned item needs no other.
+    /// The grant that the write needs. The grant to write includes reading, so a condition or a returned item needs no
+    /// other.
     pub(crate) fn need(&self) -> Need {
         self.table
             .need(if self.is_check() { Access::Read } else { Access::Write })
@@ -152,7 +154,7 @@ impl Write {
         Some(())
     }
 
-    /// `ItemCollectionMetrics`, once it has been applied.
+    /// The `ItemCollectionMetrics` of the write, if they were asked for. Call this after applying it.
     pub(super) async fn metrics(&self, bucket: &Bucket, table: &Table, wanted: ReturnUsage) -> Result<Option<Reply>> {
         if !wanted.has_metrics || self.is_check() {
             return Ok(None);
@@ -162,7 +164,7 @@ impl Write {
             .await)
     }
 
-    /// [`Self::check`] and [`Self::apply`].
+    /// Runs [`Self::check`] and then [`Self::apply`].
     pub(crate) async fn perform(
         &self,
         bucket: &Bucket,
@@ -173,7 +175,7 @@ impl Write {
             .await
     }
 
-    /// Checks all that needs no item, and answers the item's name.
+    /// Makes all checks that don't need the stored item, and returns the name of the item's record.
     pub(crate) async fn check(&self, bucket: &Bucket, table: &Table) -> Result<Name> {
         let given = self.action.keys(bucket, table).await?;
         let name = match &self.action {
@@ -189,7 +191,7 @@ impl Write {
         Ok(name)
     }
 
-    /// A failure has written nothing.
+    /// Tests the condition and applies the write. If it fails, nothing was written.
     pub(crate) async fn apply(
         &self,
         bucket: &Bucket,
@@ -224,7 +226,8 @@ impl Write {
                 return Ok(Written { old, new, updated });
             }
         };
-        // A put's item is encoded again too, since a peer may have sent it with a false size or out of order.
+        // Even a put's item is encoded again, since a faulty peer may have sent it with a false size or with unsorted
+        // attributes.
         let new = match &after {
             Some(after) => Some(bucket.encode(after).await),
             None => None,

@@ -35,7 +35,8 @@ struct TableReads {
     original: OriginalParameters,
 }
 
-/// The members beside `Keys`. Unprocessed keys come back with them, ready to be sent again.
+/// The parameters that the request gave for a table besides `Keys`. The reply repeats them with the unprocessed keys,
+/// ready to be sent again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct OriginalParameters {
     is_consistent: Option<bool>,
@@ -89,7 +90,7 @@ impl TableReads {
         self.original.is_consistent == Some(true)
     }
 
-    /// A request for its keys from this position on.
+    /// The entry of `UnprocessedKeys` that asks for the keys from this position on.
     fn rest(&self, from: usize) -> Reply {
         (Reply::new().with("Keys", Vec::from_iter(&self.keys[from..])))
             .with_some("ConsistentRead", self.original.is_consistent)
@@ -134,7 +135,8 @@ impl Command for BatchGet {
             let own = part.keys.iter().map(|key| keys::name_of_key(&table, key));
             names.push(own.collect::<Result<Vec<_>>>()?);
         }
-        // Items of many small values are longer as they are stored than as DynamoDB counts them.
+        // The stored bytes need a limit too: an item of many small values is longer in its stored form than as DynamoDB
+        // counts it.
         let stored_max = bucket.tx.moment().limits.replies_bytes.saturating_sub(JOB_MARGIN_BYTES);
         let (mut bytes, mut stored, mut is_full) = (0, 0, false);
         let (mut responses, mut unprocessed, mut usage) = (Reply::new(), Reply::new(), Usage::default());

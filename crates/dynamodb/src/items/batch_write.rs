@@ -1,5 +1,5 @@
 //! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their
-//! index entries, if the job has no work left, or if they are puts and the disk is full.
+//! index entries, if the job has used up its work, or if they are puts and the disk is full.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -39,11 +39,11 @@ struct WriteRequest {
     attributes: StoredItem,
 }
 
-/// A bit for each write that was not applied, from the lowest on in the order of the request.
+/// A bit for each write that was not applied. The lowest bit is for the first write of the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unprocessed(pub u32);
 
-/// What a write has come to. Only a batch can leave writes unprocessed.
+/// The result of a write that has succeeded. Only a batch can leave writes unprocessed.
 pub(crate) struct Applied {
     pub reply: Reply,
     pub unprocessed: Unprocessed,
@@ -127,14 +127,16 @@ impl BatchWrite {
         Ok(all)
     }
 
-    /// Applies at least one write. The reply lacks what [`Self::reply`] adds.
+    /// Applies the writes that fit, and at least one. The reply still lacks `UnprocessedItems`, which [`Self::reply`]
+    /// adds.
     pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Applied> {
         let (writes, moment) = (self.check(bucket).await?, bucket.tx.moment());
         if writes.iter().all(|write| write.request.is_put) {
             bucket.check_space()?;
         }
         let echo_bytes = |write: &Checked<'_>| write.request.attributes.0.len();
-        // The job's writes and its reply, which repeats the unprocessed items, have a common limit too.
+        // Besides the limit on a job's writes, there is one on its writes and its reply together. The reply repeats the
+        // unprocessed items.
         let (mut written, mut echoed) = (JOB_MARGIN_BYTES, writes.iter().map(echo_bytes).sum::<usize>());
         let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
         for (position, write) in writes.iter().enumerate() {

@@ -11,7 +11,7 @@ use crate::storage::schema::{Index, Scope};
 pub(crate) const READ_UNIT_BYTES: usize = 4 << 10;
 const WRITE_UNIT_BYTES: usize = 1 << 10;
 
-/// `ReturnConsumedCapacity`.
+/// The parameter `ReturnConsumedCapacity`: in how much detail the reply reports capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ReturnCapacity {
     None,
@@ -44,7 +44,7 @@ pub(crate) fn write_units(bytes: usize) -> f64 {
     bytes.div_ceil(WRITE_UNIT_BYTES).max(1) as f64
 }
 
-/// The units of one table and its indexes.
+/// The capacity units that a request has consumed on one table and its indexes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConsumedCapacity {
     table: f64,
@@ -70,7 +70,8 @@ impl ConsumedCapacity {
         self.reply_as(table, detail, None)
     }
 
-    /// A transaction costs twice the table's units, but not twice those of indexes, and names them by their use.
+    /// Like [`Self::reply`], but also for a transaction. That costs twice the table's units, but not twice those of
+    /// indexes, and also reports them as read or write units.
     pub(crate) fn reply_as(
         &self,
         table: &str,

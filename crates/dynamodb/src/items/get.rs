@@ -63,7 +63,7 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Get> {
     Ok(get)
 }
 
-/// The size of the whole item, and what the projection leaves of it.
+/// Reads one item, and applies the projection to it.
 pub(crate) async fn fetch(bucket: &Bucket, name: &Name, projection: Option<&Projection>) -> Result<Fetched> {
     let Some(item) = bucket.tx.get(name).await.map(StoredItem) else {
         return Ok(Fetched { size: 0, item: None });

@@ -10,19 +10,20 @@ use crate::storage::names::{Hash, HashPrefix};
 use crate::storage::schema::{Index, KeyAttribute, Table};
 use crate::value::{Item, Value};
 
-/// Where the values of an index's keys come from. AWS has other texts for each.
+/// Where the values of an index's keys come from. AWS words its errors differently for each origin.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValueOrigin {
     Item,
-    /// An item that is restored. Global indexes leave it out if it does not fit.
+    /// An item that is restored. A global index leaves it out if its value is invalid as the index's key.
     Backup,
-    /// The values that an update sets as they are.
+    /// The constants that an update assigns directly.
     Constants,
     /// The result of an update.
     Update,
 }
 
-/// A `Key` for a job. One that no schema allows gives way to a short one, which [`name_of_key`] refuses alike.
+/// Bounds the size of a `Key` before it goes into a job. A key that no schema allows is replaced with a short one,
+/// which [`name_of_key`] refuses with the same error.
 pub(super) fn bounded(key: Item) -> Item {
     if key.len() > 2 || key.values().any(|value| value.scalar().is_none()) {
         return Item::new();
@@ -35,7 +36,7 @@ pub(super) fn bounded(key: Item) -> Item {
     key.into_iter().map(|(name, value)| (name, cut(value))).collect()
 }
 
-/// The name of the item that a `Key` names.
+/// Checks a `Key` against the schema, and returns the name of its item's record.
 pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
     let is_given = |own: &KeyAttribute| key.get(&own.name).and_then(Value::scalar) == Some(own.scalar);
     if key.len() != table.keys.all().count() || !table.keys.all().all(is_given) {
@@ -44,14 +45,14 @@ pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
     name_of_item(table, key)
 }
 
-/// The name of an item that is to be put.
+/// Checks the table keys and index keys of an item that is to be put, and returns the name of its record.
 pub(super) fn name_of_new_item(table: &Table, item: &Item) -> Result<Name> {
     let name = name_of_item(table, item)?;
     check_indexes(&table.indexes, ValueOrigin::Item, |name| item.get(name))?;
     Ok(name)
 }
 
-/// The name of an item, whatever it has beside its key.
+/// Checks only the table keys of an item, and returns the name of its record.
 pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     for key in table.keys.all() {
         let value = item.get(&key.name).ok_or_else(|| messages::missing_key(key))?;
@@ -70,13 +71,14 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     }
 }
 
-/// The place of an item or a key, for [`Task::place`](crate::command::Task::place).
+/// The hash prefix of an item or a key, for [`Command::hash_prefix`](crate::command::Command::hash_prefix).
 pub(crate) fn hash_prefix(table: &Table, item: &Item) -> HashPrefix {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
     Hash::of(table.salt, values).hash_prefix()
 }
 
-/// Checks the values that there are for the keys of these indexes. The error names the first index by the alphabet.
+/// Checks those keys of the indexes for which there are values. The error names the alphabetically first index that has
+/// an invalid key.
 pub(super) fn check_indexes<'a>(
     indexes: impl IntoIterator<Item = &'a Index>,
     origin: ValueOrigin,

@@ -110,7 +110,8 @@ pub(crate) fn updated_item_too_large() -> Error {
     Error::validation("Item size to update has exceeded the maximum allowed size")
 }
 
-/// PutItem, UpdateItem and DeleteItem report most faults of a request as they do those against the model.
+/// Wraps an error of PutItem, UpdateItem or DeleteItem. AWS reports most of those in the format of a violation of the
+/// API model.
 pub(crate) fn of_single_write(error: Error) -> Error {
     match error.kind {
         ErrorKind::Validation => crate::validation::messages::detected(&[error.message]),

@@ -52,7 +52,8 @@ commands! {
     }
 }
 
-/// The items that a request puts. They travel as they are stored.
+/// The items in a request's puts. They travel in their stored form, so they don't count against the limit on other JSON
+/// values.
 pub(crate) fn put_by<'a, 'body>(request: &'a Json<'body>) -> impl Iterator<Item = &'a Json<'body>> {
     let tables = request.map("RequestItems").unwrap_or_default().iter();
     let batched = tables.flat_map(|(_, writes)| writes.as_list().unwrap_or_default());

@@ -25,7 +25,6 @@ pub(crate) struct SingleWrite {
     wanted: ReturnUsage,
 }
 
-/// `ReturnValues`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum ReturnValues {
     None,
@@ -35,7 +34,7 @@ enum ReturnValues {
     UpdatedNew,
 }
 
-/// The actions that the API has.
+/// The kinds of write that the API has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Put,

@@ -10,12 +10,12 @@ use crate::validation::arn;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TableName {
     pub name: String,
-    /// The reply repeats it.
+    /// The ARN, if the request named the table by one. The reply repeats it.
     arn: Option<String>,
 }
 
 impl TableName {
-    /// Of a name or an ARN.
+    /// `text` is a table's name or its ARN.
     pub(crate) fn new(text: &str) -> Result<Self> {
         let name = arn::table_name(text)?.to_owned();
         let arn = (name != text).then(|| text.into());

@@ -79,8 +79,8 @@ pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<
     Ok(TransactWrite { writes, wanted, token })
 }
 
-/// Each read's item, and `ConsumedCapacity`. TransactGetItems leaves out an item of which the projection leaves
-/// nothing; ExecuteTransaction keeps it.
+/// Runs a transaction's reads, and replies with their items and `ConsumedCapacity`. `keeps_empty` decides about an item
+/// of which the projection leaves nothing: TransactGetItems omits it, and ExecuteTransaction keeps it.
 pub(crate) async fn read(
     bucket: &Bucket,
     reads: &[Read],
@@ -106,7 +106,7 @@ pub(crate) async fn read(
         .with("Responses", responses))
 }
 
-/// Its caller must take all writes back after an error, as a task's does.
+/// Runs a transaction's writes. After an error the caller must roll all writes back, as happens for every [`Command`].
 pub(crate) async fn write(
     bucket: &Bucket,
     writes: &[Write],
@@ -163,7 +163,7 @@ pub(crate) async fn write(
     Ok(usage.reply(wanted.capacity, Some(CapacityUse::Write)))
 }
 
-/// The grant to read is enough for checks, so a transaction of nothing else must store nothing.
+/// A transaction of only condition checks is a read. The grant to read allows it, so it must not store a reply.
 fn mode(writes: &[Write]) -> Mode {
     if writes.iter().all(Write::is_check) {
         Mode::ConsistentRead
@@ -172,7 +172,7 @@ fn mode(writes: &[Write]) -> Mode {
     }
 }
 
-/// The error of a transaction, with a reason for each action.
+/// The `TransactionCanceledException`, with a reason for each action.
 pub(crate) fn cancelled(failures: &[Option<Failure>]) -> Error {
     let code = |failure: &Option<Failure>| match failure.as_ref().map(|failure| failure.error.kind) {
         None => "None",
@@ -201,7 +201,7 @@ async fn tables(bucket: &Bucket, names: impl ExactSizeIterator<Item = &str>) -> 
     Ok(tables)
 }
 
-/// The names of the actions' items, if each has one of its own.
+/// The names of the actions' items. Fails if a key is invalid, or if two actions name the same item.
 fn distinct(names: Vec<Result<Name>>) -> Result<Vec<Name>> {
     if names.iter().any(Result::is_err) {
         let failures = names.into_iter().map(|name| name.err().map(Failure::from));

@@ -10,7 +10,7 @@ use crate::storage::bucket::Bucket;
 use crate::storage::schema::{Scope, Table};
 use crate::value::Item;
 
-/// What a write is to report.
+/// Which usage figures the reply to a write must include.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReturnUsage {
     pub capacity: ReturnCapacity,
@@ -25,7 +25,7 @@ impl ReturnUsage {
         }
     }
 
-    /// The metrics of the collection of an item that has been written. Only tables with a local index have them.
+    /// The metrics of the item collection that a written item belongs to. Only tables with a local index have them.
     /// Collections are not counted one by one, so the upper bound is the size of all that were written in the group.
     pub(super) async fn metrics(self, bucket: &Bucket, table: &Table, item: &Item) -> Option<Reply> {
         if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
@@ -77,7 +77,8 @@ impl<'a> Usage<'a> {
         &mut self.0[at]
     }
 
-    /// A transaction says what it has used the units for.
+    /// The members `ConsumedCapacity` and `ItemCollectionMetrics`. A transaction also says whether its units were for
+    /// reading or writing.
     pub(crate) fn reply(&self, detail: ReturnCapacity, transaction: Option<CapacityUse>) -> Reply {
         let each = (self.0.iter()).map(|usage| usage.consumed.reply_as(usage.table.as_given(), detail, transaction));
         let capacity: Option<Vec<Reply>> = each.collect();

@@ -1,4 +1,5 @@
-//! Replacing an item with all that follows from it: its index entries, its expiry record and the table's counts.
+//! Replaces an item, and updates all that derives from it: its index entries, its expiry record, the table's stream and
+//! the table's counts.
 
 use torc_txn::Name;
 use torc_txn::limits::ITEM_BYTES;
@@ -20,14 +21,14 @@ use crate::streams::{self, Cause};
 use crate::ttl;
 use crate::value::{Item, StoredItem, messages as value_messages};
 
-/// More than the names and values of an item's keys.
+/// An upper bound on the size of an item's key attributes.
 const KEYS_BYTES_MAX: usize = 4 << 10;
 
 /// An item before or after a write.
 #[derive(Clone, Copy)]
 pub(super) struct Image<'a> {
     pub stored: &'a StoredItem,
-    /// Those of an old item may be left out, unless [`needs_old_attributes`].
+    /// The decoded item. For an old item this may be empty, unless [`needs_old_attributes`] is true.
     pub attributes: &'a Item,
 }
 
@@ -49,7 +50,7 @@ struct EntryChange<'a> {
     new: Option<IndexEntry>,
 }
 
-/// Deletes the expired item of this name, which the caller has read. It works on a full disk.
+/// Deletes an expired item, which the caller has read. This works even on a full disk.
 pub(crate) async fn delete(
     bucket: &Bucket,
     table: &Table,
@@ -113,7 +114,7 @@ impl<'a> ItemChange<'a> {
         if let Some(new) = new {
             check(table, old, new, origin)?;
         }
-        // At AWS an item shares its limit with its entries in local indexes.
+        // As at AWS, the size limit applies to an item together with its entries in local indexes.
         let (mut entries, mut bytes) = (Vec::new(), new.map_or(0, |new| new.stored.size()));
         for index in &table.indexes {
             let old = Image::entry(old, bucket, table, index, name).await;
@@ -143,7 +144,7 @@ impl<'a> ItemChange<'a> {
         })
     }
 
-    /// What the item, its entries and its stream record add to the job's writes, at most.
+    /// An upper bound on the bytes that the item, its index entries and its stream record add to the job's writes.
     pub(super) fn bytes(&self) -> usize {
         let record =
             |name: &Name, value: Option<&StoredItem>| ITEM_BYTES + name.len() + value.map_or(0, |value| value.0.len());
@@ -180,7 +181,7 @@ impl<'a> ItemChange<'a> {
         for EntryChange { index, old, new } in self.entries {
             let [old_units, new_units] =
                 [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.item.size())));
-            // An entry that moves is a deletion and a write.
+            // An entry whose key changes is charged as a deletion and a write.
             let has_left = (old.as_ref()).is_some_and(|old| new.as_ref().is_none_or(|new| new.name != old.name));
             consumed.add(
                 Some(index),
@@ -225,7 +226,8 @@ fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, origin: ValueOri
     if new.attributes.values().any(|value| value.levels() > NESTING_MAX) {
         return Err(value_messages::nested_too_deeply());
     }
-    // An item that a backfill has skipped can still be updated elsewhere.
+    // An update is checked only against the indexes whose keys it changes. So an item that a backfill has skipped for
+    // an invalid key can still have its other attributes updated.
     let is_touched = |index: &&Index| match old.filter(|_| origin == ValueOrigin::Update) {
         Some(old) => (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name)),
         None => origin != ValueOrigin::Backup || matches!(index.scope, Scope::Local(_)),
@@ -242,7 +244,8 @@ fn too_large(origin: ValueOrigin) -> Error {
     }
 }
 
-/// True if the index's entries may lie in other groups than their items, or may be queued since a restore.
+/// True if the index must be updated through the queues: its entries may lie in other groups than their items, or a
+/// restore may have brought queued entries.
 fn is_asynchronous(bucket: &Bucket, index: &Index) -> bool {
     matches!(index.scope, Scope::Global(_)) && (bucket.tx.is_split() || queues::may_have_entries(bucket))
 }

@@ -24,7 +24,7 @@ use crate::value::StoredItem;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Batch {
-    /// Or why one could not be read.
+    /// Each statement, or the message that says why it could not be parsed.
     statements: Vec<std::result::Result<Statement, String>>,
     detail: ReturnCapacity,
 }
@@ -34,7 +34,7 @@ struct BatchMember<'a> {
     statement: &'a Statement,
     table: Rc<Table>,
     operation: ItemOperation,
-    /// Of its item, if the operation passes its own checks.
+    /// The name of the item's record, or the error if the operation fails its own checks.
     name: Result<Name>,
 }
 
@@ -92,7 +92,8 @@ impl Command for Batch {
 }
 
 impl Batch {
-    /// Fails, before anything is written, for what is wrong with them together.
+    /// Translates all statements before anything is written. It fails as a whole for faults of the batch, such as
+    /// duplicate keys, or a mix of reads and writes.
     async fn members(&self, bucket: &Bucket) -> Result<Vec<Result<BatchMember<'_>>>> {
         if self.statements.len() > BATCH_WRITES_MAX {
             return Err(item_messages::batch_too_long("BatchExecuteStatement"));
@@ -125,7 +126,7 @@ impl Batch {
 }
 
 impl<'a> BatchMember<'a> {
-    /// `None` for a read of more than one item.
+    /// Translates a statement; `None` if it is a read that does not name exactly one item.
     async fn new(bucket: &Bucket, statement: &'a Statement) -> Result<Option<Self>> {
         bucket.spend(statement.work_ns()).await;
         let table = bucket.table(&statement.table).await?;

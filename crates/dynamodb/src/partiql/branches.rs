@@ -1,5 +1,6 @@
-//! What a WHERE clause says of keys: its tests of them, multiplied out to an OR of ANDs. Every item that the clause
-//! holds for passes all tests of one *branch*. So only those need to be read, and the whole clause then filters them.
+//! Extracts the tests of keys from a WHERE clause, in disjunctive normal form: an OR of *branches*, each an AND of
+//! tests. Every item for which the clause holds passes all tests of some branch. So only the items that the branches
+//! select need to be read, and the whole clause then filters them.
 
 use crate::expression::{Condition, Operand, Term, Test, messages as expression_messages};
 use crate::limits::{OPERATORS_MAX, STATEMENT_BRANCHES_MAX};
@@ -19,9 +20,9 @@ pub(super) struct Comparison<'a> {
 #[derive(Clone, Default)]
 pub(super) struct Branch<'a> {
     pub comparisons: Vec<Comparison<'a>>,
-    /// It has other tests too.
+    /// The branch has tests besides `comparisons`.
     pub has_more: bool,
-    /// One of those is of a key, so that branches may overlap though no item passes both.
+    /// One of those other tests is of a key. The ranges of two branches may then overlap although no item passes both.
     pub is_loose: bool,
 }
 
@@ -34,12 +35,12 @@ impl<'a> Branch<'a> {
         self.on(key).find(|own| own.test == Test::Eq).map(|own| own.values[0])
     }
 
-    /// `None` unless it names one.
+    /// The values of the partition key; `None` unless the branch fixes all of them.
     pub(super) fn partition(&self, keys: &Keys) -> Option<Vec<&'a Value>> {
         keys.partition.iter().map(|key| self.value_of(key)).collect()
     }
 
-    /// It says nothing of use about keys, in the place of these.
+    /// A single branch that selects everything, to replace these branches.
     fn any<'b>(mut branches: impl Iterator<Item = &'b Self>) -> Vec<Self>
     where
         'a: 'b,
@@ -64,12 +65,12 @@ impl<'a> Branch<'a> {
     }
 }
 
-/// There is at least one.
+/// The branches of a WHERE clause. There is always at least one.
 pub(super) fn of<'a>(condition: Option<&'a Condition>, keys: &'a Keys) -> Result<Vec<Branch<'a>>> {
     let Some(condition) = condition else {
         return Ok(vec![Branch::default()]);
     };
-    // A peer may send what no statement compiles to.
+    // A faulty peer may send a longer condition than any statement compiles to.
     if condition.terms.len() > OPERATORS_MAX {
         return Err(expression_messages::too_many_operators(condition.terms.len()));
     }
@@ -138,7 +139,7 @@ fn of_test<'a>(test: Test, operands: &[Operand], constants: &'a [Value], keys: &
     }
 }
 
-/// Those of which one holds if the test does; `None` if the order of keys can't answer it.
+/// The comparisons of a key of which one holds if the test does; `None` if the test selects no ranges of keys.
 fn comparisons<'a>(
     test: Test,
     operands: &[Operand],

@@ -1,4 +1,4 @@
-//! A WHERE clause as a [`Condition`].
+//! Compiles a WHERE clause to a [`Condition`].
 
 use crate::expression::{Condition, Operand, Term, Test, messages as expression_messages};
 use crate::partiql::parser::{Kind, Node};

@@ -1,4 +1,4 @@
-//! From the text of a statement and its parameters to a [`Statement`]. Errors of syntax come before all others.
+//! Parses the text of a statement and its parameters into a [`Statement`]. Syntax errors are reported first.
 //! ```text
 //! SELECT * | path, … FROM table[.index] [WHERE condition] [ORDER BY key [ASC | DESC], …]
 //! INSERT INTO table VALUE item
@@ -33,7 +33,7 @@ struct Clauses {
 }
 
 enum VerbClause {
-    /// The columns, which are none for `*`, and the order, with `true` for DESC.
+    /// The columns, of which there are none for `*`, and the terms of ORDER BY.
     Select(Vec<Node>, Vec<OrderClause>),
     Insert(Node),
     Update(Vec<UpdateClause>),
@@ -163,7 +163,7 @@ fn source(parser: &mut Parser<'_>) -> Result<SourceClause> {
     while parser.take(".") {
         names.push(parser.name("Invalid path dot component")?);
     }
-    // A name with a dash, but without quotes.
+    // A table name with a dash must be quoted.
     if parser.take("-") {
         return Err(messages::unexpected_source());
     }
@@ -217,7 +217,7 @@ fn returning(parser: &mut Parser<'_>) -> Result<Returning> {
     Ok(Returning { is_all, is_new })
 }
 
-/// The table and the index.
+/// The names of the table and, if there is one, of the index.
 fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<String>)> {
     match &source.names[..] {
         _ if source.has_alias => Err(messages::alias()),
@@ -256,7 +256,7 @@ fn select(columns: Vec<Node>, order: Vec<OrderClause>, has_condition: bool) -> R
     Ok(Select { columns, order })
 }
 
-/// What a result calls the value at a path: its last name, with the indexes after that.
+/// The name under which a result has the value at a path: the path's last name, with the list indexes that follow it.
 pub(super) fn column_name(path: &Path) -> String {
     let mut name = path.attribute.clone();
     for step in &path.steps {

@@ -1,4 +1,4 @@
-//! Statements on one item, as the reads and writes that the operations on items have.
+//! Translates statements on one item to the [`Read`] and [`Write`] that operations on items use.
 
 use crate::expression::{Condition, Operand, Path, Projection, Term, Test, check_disjoint};
 use crate::items::{Read, TableName, Updated, Write, WriteAction, Written, keys};
@@ -15,7 +15,7 @@ use crate::value::{Item, StoredItem};
 
 /// What a WHERE clause says of the table's key.
 struct Key {
-    /// It may lack some.
+    /// The key attributes that the clause fixes, which may be only some.
     attributes: Item,
     /// The clause has other tests too.
     has_more: bool,
@@ -43,7 +43,7 @@ impl Key {
     }
 }
 
-/// `None` unless it selects by the table's whole key, and by nothing else.
+/// Translates a SELECT to a read; `None` unless it selects by the table's whole key, and by nothing else.
 pub(super) fn read(source: TableOrIndex<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
     SelectPlan::new(source, statement.condition.as_ref(), &select.order)?;
     check_disjoint(select.columns.iter().flatten())?;
@@ -58,7 +58,8 @@ pub(super) fn read(source: TableOrIndex<'_>, statement: &Statement, select: &Sel
     }))
 }
 
-/// Its key may not fit the schema. A transaction leaves that to [`Write::check`]; others call [`check_key`].
+/// Translates a statement to a write, whose key may not fit the schema. A transaction leaves that check to
+/// [`Write::check`]; other callers call [`check_key`].
 pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     if statement.index.is_some() {
         return Err(messages::write_to_index());
@@ -66,7 +67,7 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     let (key, mut condition) = (Key::of(table, statement)?, statement.condition.clone());
     let action = match (&statement.verb, statement.returning) {
         (Verb::Insert(item), _) => WriteAction::Insert(item.clone()),
-        // The condition has the key, so it is false for an absent item, which is not created.
+        // The condition includes the key, so it is false for an absent item, and the update creates none.
         (Verb::Update(update), _) => WriteAction::Update(key.attributes, update.clone()),
         (Verb::Delete, Some(Returning { is_all, is_new })) if !is_all || is_new => {
             return Err(messages::returning_of_delete(is_all, is_new));
@@ -90,7 +91,7 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     })
 }
 
-/// Deleting an absent item succeeds, whatever the condition.
+/// Extends a condition so that it holds for an absent item, since deleting one succeeds whatever the condition is.
 fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Result<Condition> {
     for key in &table.keys.partition {
         terms.extend([
@@ -115,7 +116,7 @@ pub(super) async fn check_key(bucket: &Bucket, table: &Table, write: &Write) -> 
     Ok(())
 }
 
-/// What RETURNING asks for. Nothing, if no modified path has a value.
+/// The attributes that RETURNING asks for. For MODIFIED, `None` if no modified path has a value.
 pub(super) fn returned(statement: &Statement, written: Written) -> Option<StoredItem> {
     let Returning { is_all, is_new } = statement.returning?;
     if is_all {
@@ -124,12 +125,12 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
     let (Verb::Update(update), Some(Updated { old, new })) = (&statement.verb, written.updated) else {
         return None;
     };
-    // Unlike in UpdateItem, a removed element of a list shows as the one that has taken its place.
+    // A removed element of a list shows as the one that has taken its place.
     let modified = Projection::new(update.targets().cloned().collect()).of(if is_new { &new } else { &old });
     (!modified.is_empty()).then(|| StoredItem::new(&modified))
 }
 
-/// For [`Task::place`](crate::command::Task::place).
+/// The hash prefix of a statement's item, for [`Command::hash_prefix`](crate::command::Command::hash_prefix).
 pub(super) async fn hash_prefix(bucket: &Bucket, statement: Option<&Statement>) -> HashPrefix {
     let hash_prefix = async {
         let statement = statement?;
@@ -143,7 +144,7 @@ pub(super) async fn hash_prefix(bucket: &Bucket, statement: Option<&Statement>) 
     hash_prefix.await.unwrap_or_default()
 }
 
-/// For [`Task::plan`](crate::command::Task::plan).
+/// Adds what a statement touches to the plan, for [`Command::plan`](crate::command::Command::plan).
 pub(super) async fn plan(bucket: &Bucket, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
     bucket.spend(statement.work_ns()).await;
     let table = bucket.table(&statement.table).await.ok()?;

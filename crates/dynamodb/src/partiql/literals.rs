@@ -1,4 +1,5 @@
-//! The values that literals and parameters stand for. An error says where in the value it is, from `root` on.
+//! Converts literals and parameters to attribute values. An error gives its position within the value as a path from
+//! `root`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use crate::value::{Item, Number, Value};
 
 const ROOT: &str = "root";
 
-/// False for what must be evaluated on an item.
+/// False for a node that must be evaluated on an item.
 pub(super) fn is_literal(node: &Node) -> bool {
     !matches!(
         node.kind,
@@ -23,7 +24,7 @@ pub(super) fn value(node: &Node) -> Result<Value> {
     value_at(node, ROOT, 1)
 }
 
-/// What an INSERT gives.
+/// The item of an INSERT.
 pub(super) fn item(node: &Node) -> Result<Item> {
     match &node.kind {
         Kind::Tuple(nodes) => members(nodes, |_| ROOT.into(), 1),

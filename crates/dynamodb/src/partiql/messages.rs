@@ -44,7 +44,7 @@ pub(crate) fn duplicate_column(name: &str) -> Error {
     Error::validation(format!("Duplicate identifiers in select clause: {name}"))
 }
 
-/// In a `Condition` or an `Update`.
+/// `kind` is `Condition` or `Update`.
 pub(crate) fn unsupported_operator(kind: &str, operator: &str) -> Error {
     Error::validation(format!(
         "Unsupported operator in {kind} Expression. Operator: {operator}"
@@ -234,7 +234,7 @@ pub(crate) fn exists_without_item() -> Error {
     Error::validation("EXISTS() must contain a single item read with additional condition")
 }
 
-// Torc's own.
+// Errors in Torc's own words.
 
 pub(crate) fn nested_too_deeply() -> Error {
     malformed(&format!("It is nested more than {STATEMENT_NESTING_MAX} levels deep"))

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! the client's thread:  text ──▶ tokens ──▶ parser, grammar ──▶ condition, update, literals ──▶ Statement
-//! the leader:           branches ──┬──▶ plan ──▶ select    a page, read as Query and Scan do
-//!                                  └──▶ item               one item, read or written as the operations on items do
+//! the leader:           branches ──┬──▶ select_plan ──▶ select    a page, read as Query and Scan do
+//!                                  └──▶ item                      one item, read or written as GetItem and PutItem do
 //! ```
 
 mod batch;

@@ -1,5 +1,5 @@
-//! The parser of expressions: conditions, paths, literals and calls. It takes any of them anywhere. Those who use a
-//! node say what is wrong with it, as DynamoDB does.
+//! Parses PartiQL's expressions: conditions, paths, literals and calls. It accepts any of them anywhere. As in
+//! DynamoDB, the code that uses a node reports whether it is out of place.
 
 use crate::expression::{Path, Step, messages as expression_messages};
 use crate::limits::{OPERATORS_MAX, STATEMENT_NESTING_MAX};
@@ -10,7 +10,7 @@ use crate::protocol::error::{Error, Result};
 use crate::value::Value;
 
 pub(super) struct Node {
-    /// Of its first token, or of its operator.
+    /// The position of the node's first token, or of its operator.
     pub at: Position,
     pub kind: Kind,
 }
@@ -26,13 +26,13 @@ pub(super) enum Kind {
     Missing,
     List(Vec<Node>),
     Bag(Vec<Node>),
-    /// Names and values in turn.
+    /// Names and values, alternating.
     Tuple(Vec<Node>),
-    /// The name is in lower case.
+    /// A function's name in lower case, and its arguments.
     Call(String, Vec<Node>),
     /// A keyword or a symbol, and its operands.
     Operation(&'static str, Vec<Node>),
-    /// The name of a type, in lower case.
+    /// `operand IS type`, with the name of the type in lower case.
     Is(Box<Node>, String),
 }
 
@@ -49,11 +49,12 @@ enum Level {
 }
 
 pub(super) struct Parser<'a> {
-    /// The next one last.
+    /// The remaining tokens in reverse order, so that the next one is last.
     tokens: Vec<(Token<'a>, Position)>,
     parameters: std::vec::IntoIter<Value>,
     lacks_parameter: bool,
-    /// With the count of operators it bounds the depth of a node, which is walked by recursion.
+    /// The depth of the parser's recursion. Its limit and that of `operators` together bound the depth of the tree,
+    /// which is walked by recursion.
     nesting: usize,
     operators: usize,
 }
@@ -91,7 +92,7 @@ impl<'a> Parser<'a> {
         self.ahead(0).1
     }
 
-    /// `End` is never taken.
+    /// The token so many places ahead. `End` is never removed, so there always is one.
     fn ahead(&self, count: usize) -> &(Token<'a>, Position) {
         &self.tokens[self.tokens.len().saturating_sub(1 + count)]
     }
@@ -122,7 +123,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Each clause has its own count of operators.
+    /// Resets the count of operators, which is limited for each clause separately.
     pub(super) fn begin_clause(&mut self) {
         self.operators = 0;
     }
@@ -234,7 +235,8 @@ impl<'a> Parser<'a> {
     }
 
     fn call(&mut self, name: &str) -> Result<Kind> {
-        // So that `COUNT(*)` is refused as a call.
+        // `*` is accepted as an argument, so that `COUNT(*)` is refused as an unknown function and not as a syntax
+        // error.
         let arguments = if self.take("*") {
             self.nodes(")").map(|_| Vec::new())
         } else {
@@ -265,7 +267,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Nodes between commas, up to this bracket. In a tuple each is a name, a colon and a value.
+    /// Parses nodes separated by commas, up to the closing bracket. In a tuple each is a name, a colon and a value.
     fn nodes(&mut self, close: &str) -> Result<Vec<Node>> {
         let mut nodes = Vec::new();
         while !self.take(close) {
@@ -281,7 +283,7 @@ impl<'a> Parser<'a> {
         Ok(nodes)
     }
 
-    /// A name, in quotes or not.
+    /// Parses a name, quoted or not.
     pub(super) fn name(&mut self, complaint: &str) -> Result<String> {
         match self.next() {
             Token::Word(name) => Ok(name.into()),
@@ -290,7 +292,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The rest of a path that begins with this name.
+    /// Parses the rest of a path that begins with this attribute.
     pub(super) fn path(&mut self, attribute: String) -> Result<Path> {
         let mut steps = Vec::new();
         loop {

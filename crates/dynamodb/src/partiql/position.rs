@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Where a token stands, in characters from 1 on.
+/// A token's line and column, counted from 1, and its length in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
     pub line: usize,

@@ -18,7 +18,7 @@ use crate::storage::bucket::Bucket;
 use crate::storage::schema::Table;
 use crate::value::Item;
 
-/// What a request says beside its statement.
+/// The parameters of ExecuteStatement besides the statement itself.
 pub(super) struct Paging<'a> {
     pub limit: Option<u32>,
     pub token: Option<&'a NextToken>,
@@ -85,7 +85,8 @@ pub(super) async fn run(bucket: &Bucket, statement: &Statement, select: &Select,
         .with_some("NextToken", token))
 }
 
-/// Where the page has ended, and in which span.
+/// Fills the page from the spans, beginning with `first`. If it ends early, returns the number of its last span and
+/// where it stopped in that.
 async fn read(
     bucket: &Bucket,
     reader: &Reader<'_>,

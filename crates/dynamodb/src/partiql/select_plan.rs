@@ -1,4 +1,5 @@
-//! The spans that a SELECT reads, in their order: some of partitions if every branch names one, or else a scan.
+//! Plans which spans a SELECT reads, and in which order. If every branch of its WHERE clause names a partition, it
+//! reads parts of those partitions; otherwise it scans everything.
 
 use std::cmp::Ordering;
 
@@ -18,7 +19,7 @@ use crate::value::Value;
 
 pub(super) struct SelectPlan {
     pub spans: Vec<Span>,
-    /// Within each span.
+    /// The direction in which each span is read.
     pub direction: Direction,
 }
 
@@ -128,7 +129,8 @@ pub(super) fn check_type(key: &KeyAttribute, value: &Value) -> Result<()> {
     }
 }
 
-/// The first sort keys that have one value each narrow it, and all comparisons of the next.
+/// The span of a branch within its partition. It is narrowed by the leading sort key attributes that have one value
+/// each, and by all comparisons of the next attribute.
 fn span_of(source: TableOrIndex<'_>, branch: &Branch<'_>, partition: &[&Value]) -> Result<Span> {
     let sort = &source.keys().sort;
     let leading = sort.iter().take(sort.len().saturating_sub(1));
@@ -144,7 +146,8 @@ fn span_of(source: TableOrIndex<'_>, branch: &Branch<'_>, partition: &[&Value]) 
     Ok(span)
 }
 
-/// DynamoDB refuses branches that overlap, unless one has a test of a key that is no range.
+/// Makes the reads disjoint. As in DynamoDB, overlapping branches are refused, unless one has a test of a key that is
+/// no range; then they are merged.
 fn disjoint(mut reads: Vec<BranchRead<'_>>) -> Result<Vec<BranchRead<'_>>> {
     reads.sort_by(|one, other| (&one.span.start, other.is_loose).cmp(&(&other.span.start, one.is_loose)));
     let mut disjoint: Vec<BranchRead<'_>> = Vec::new();

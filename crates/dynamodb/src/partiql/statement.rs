@@ -1,4 +1,5 @@
-//! Statements, as they travel to the leader. Which parts of a WHERE clause name keys is for the schema to say.
+//! Parsed statements, as they travel to the leader. Only the leader has the schema, so it decides which parts of a
+//! WHERE clause name keys.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use crate::protocol::caller::{Access, Need};
 use crate::storage::work::PASSED_BYTE_NS;
 use crate::value::{StoredItem, Value};
 
-/// What a comparison of a key costs in each branch, beside its bytes.
+/// The cost of comparing a key in one branch, apart from the key's bytes.
 const COMPARISON_NS: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,10 +18,10 @@ pub(super) struct Statement {
     pub table: String,
     pub index: Option<String>,
     pub verb: Verb,
-    /// WHERE.
+    /// The WHERE clause.
     pub condition: Option<Condition>,
     pub returning: Option<Returning>,
-    /// `ReturnValuesOnConditionCheckFailure`.
+    /// If the condition fails, the error includes the item (`ReturnValuesOnConditionCheckFailure`).
     pub returns_old_on_failure: bool,
     pub is_consistent: bool,
 }
@@ -31,7 +32,7 @@ pub(super) enum Verb {
     Insert(StoredItem),
     Update(Update),
     Delete,
-    /// A check in a transaction.
+    /// `EXISTS`, which is a condition check in a transaction.
     Exists,
 }
 
@@ -50,9 +51,9 @@ pub(super) struct Order {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Returning {
-    /// ALL, or else MODIFIED.
+    /// True for ALL, false for MODIFIED.
     pub is_all: bool,
-    /// NEW, or else OLD.
+    /// True for NEW, false for OLD.
     pub is_new: bool,
 }
 
@@ -87,7 +88,8 @@ impl Statement {
         written + compared.map(Value::size).sum::<usize>()
     }
 
-    /// What finding its keys may take: each of its branches may have a span for each test.
+    /// An upper estimate of the work of finding the statement's keys: each of its branches may compute a span for each
+    /// test.
     pub(super) fn work_ns(&self) -> usize {
         let Some(Condition { terms, constants }) = &self.condition else {
             return 0;
@@ -109,7 +111,7 @@ impl Statement {
     }
 }
 
-/// Of a job with these statements.
+/// The mode of a job with these statements.
 pub(super) fn mode_of<'a>(statements: impl IntoIterator<Item = &'a Statement>) -> Mode {
     let mut mode = Mode::EventualRead;
     for statement in statements {

@@ -4,7 +4,7 @@ use crate::partiql::messages;
 use crate::partiql::position::Position;
 use crate::protocol::error::Result;
 
-/// Those of two characters first.
+/// The symbols of two characters come first, so that the longest one matches.
 const SYMBOLS: [&str; 26] = [
     "<<", ">>", "<=", ">=", "<>", "!=", "||", "<", ">", "=", "+", "-", "*", "/", "%", "(", ")", "[", "]", "{", "}",
     ",", ".", ":", ";", "?",
@@ -67,20 +67,20 @@ const KEYWORDS: [&str; 51] = [
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token<'a> {
-    /// In lower case.
+    /// A keyword, normalized to lower case.
     Keyword(&'static str),
     Word(&'a str),
-    /// In double quotes.
+    /// An identifier in double quotes.
     Name(String),
-    /// In single quotes.
+    /// A string in single quotes.
     Text(String),
-    /// Without a sign.
+    /// A number without its sign.
     Number(&'a str),
     Symbol(&'static str),
     End,
 }
 
-/// The last token is `End`.
+/// Splits a statement into tokens, of which the last is `End`.
 pub(super) fn tokenize(statement: &str) -> Result<Vec<(Token<'_>, Position)>> {
     let (mut rest, mut line, mut column, mut tokens) = (statement, 1, 1, Vec::new());
     while !rest.is_empty() {
@@ -108,7 +108,8 @@ pub(super) fn tokenize(statement: &str) -> Result<Vec<(Token<'_>, Position)>> {
     Ok(tokens)
 }
 
-/// What the text begins with, and its bytes. Space and comments are no token.
+/// The token with which the text begins, and its length in bytes. Whitespace and comments have a length but no token.
+/// `None` if the text is malformed.
 fn first(text: &str) -> Option<(Option<Token<'_>>, usize)> {
     let is_in_word = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$');
     let (token, bytes) = match text.as_bytes() {
@@ -131,7 +132,7 @@ fn first(text: &str) -> Option<(Option<Token<'_>>, usize)> {
     Some((Some(token), bytes))
 }
 
-/// A quote within is doubled.
+/// Reads a quoted text, in which a doubled quote stands for one. Returns its content and the bytes that it takes up.
 fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
     let (mut content, mut rest) = (String::new(), text);
     loop {
@@ -145,7 +146,7 @@ fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
     }
 }
 
-/// `None` if its exponent, or that of its last digit, does not fit 32 bits.
+/// The number with which the text begins; `None` if its exponent, or that of its last digit, does not fit 32 bits.
 fn number(text: &str) -> Option<&str> {
     let digits = |from: usize| text[from..].bytes().take_while(u8::is_ascii_digit).count();
     let (mut end, mut places) = (digits(0), 0);

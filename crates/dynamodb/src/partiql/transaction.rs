@@ -94,7 +94,8 @@ impl Command for Transaction {
 }
 
 impl Transaction {
-    /// A missing table cancels the transaction, but only if no statement is invalid.
+    /// Translates the statements to reads and writes. A missing table cancels the transaction, but an invalid statement
+    /// is reported first.
     async fn operations(&self, bucket: &Bucket) -> Result<Operations> {
         if self.statements.len() > TRANSACTION_ITEMS_MAX {
             return Err(item_messages::batch_too_long("ExecuteTransaction"));

@@ -1,4 +1,4 @@
-//! The SET and REMOVE clauses of a statement as an [`Update`].
+//! Compiles the SET and REMOVE clauses of a statement to an [`Update`].
 
 use crate::expression::{FormulaTerm, Path, Update, UpdateAction, messages as expression_messages};
 use crate::partiql::parser::{Kind, Node};
@@ -6,7 +6,7 @@ use crate::partiql::{literals, messages};
 use crate::protocol::error::Result;
 use crate::value::Value;
 
-/// A path with what is assigned to it; `None` if it is removed.
+/// One target of SET with its value, or one target of REMOVE, which has no value.
 pub(super) struct UpdateClause {
     pub target: Path,
     pub value: Option<Node>,

@@ -1,4 +1,4 @@
-//! What the port knows of a request beside its body, and what a request needs of its caller's grants.
+//! What the listener knows of a request besides its body, and which grants a request needs.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,25 +6,26 @@ use crate::protocol::fingerprint::fingerprint;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Caller<'a> {
-    /// From the signature, whether or not that was verified.
+    /// The access key in the request's signature, whether or not the signature was verified.
     pub access_key: &'a str,
-    /// The port has seen to it that it fits into an ARN.
+    /// The listener has checked that the region is valid within an ARN.
     pub region: &'a str,
     /// The request's `Host`.
     pub host: &'a str,
     pub attempt: Option<Attempt>,
-    /// Backups, encryption and resource policies are stored and shown, though they have no effect.
+    /// Settings for backups, encryption and resource policies are stored and shown, though they have no effect.
+    /// Otherwise they are refused.
     pub is_lenient: bool,
     /// The tables that listings show; `None` for all.
     pub visible: Option<&'a [TableNames]>,
 }
 
-/// One of the tries of an SDK at one request.
+/// One attempt of an SDK at a request, which may be a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The same for all of them.
+    /// Identifies the request; all its attempts have the same id.
     pub id: [u8; 16],
-    /// From 1 on.
+    /// Counts the attempts, from 1.
     pub number: u32,
 }
 
@@ -43,7 +44,7 @@ pub struct TableNames {
 }
 
 impl TableNames {
-    /// `None` stands for all tables.
+    /// True if one of the patterns in `all` matches the table. `None` matches every table.
     pub(crate) fn include(all: Option<&[Self]>, table: &str) -> bool {
         let covers = |names: &Self| table == names.text || (names.is_prefix && table.starts_with(&names.text));
         all.is_none_or(|all| all.iter().any(covers))
@@ -59,7 +60,7 @@ pub enum Access {
     Manage,
 }
 
-/// What a request does with a table, which need not exist.
+/// The access that a request needs to a table. The table need not exist.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Need {
     pub access: Access,

@@ -6,12 +6,12 @@ use crate::protocol::reply::Reply;
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Errors repeat parts of the request, which may have megabytes.
+/// Longer messages are cut, since errors quote parts of the request, which may have megabytes.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const CORAL: &str = "com.amazon.coral.service";
 const SERVICE: &str = "com.amazonaws.dynamodb.v20120810";
 
-/// All but `InternalServerError` mean that this attempt has changed nothing.
+/// The type of an error. Every kind but `InternalServerError` means that this attempt has changed nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     Serialization,
@@ -49,7 +49,7 @@ impl ErrorKind {
         }
     }
 
-    /// The two halves of `__type`.
+    /// The namespace and the name that make up `__type`.
     fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Serialization => (CORAL, "SerializationException"),
@@ -78,7 +78,7 @@ impl ErrorKind {
         }
     }
 
-    /// The member that has the text. Some SDKs know only this spelling.
+    /// The member of the body that holds the message. Some SDKs accept only AWS's capitalization for each error.
     fn message_member(self) -> &'static str {
         match self {
             Self::Serialization
@@ -93,7 +93,7 @@ impl ErrorKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     pub kind: ErrorKind,
-    /// Some errors have none.
+    /// Empty for the errors that have no message.
     pub message: String,
     /// Further members of the body, such as `Item`.
     members: Reply,

@@ -1,4 +1,4 @@
-//! Errors of any operation. Most are Torc's own.
+//! Errors that any operation may meet at the leader. Most texts are Torc's own.
 
 use crate::limits::JOB_WORK_MAX;
 use crate::protocol::error::{Error, ErrorKind};
@@ -34,7 +34,7 @@ pub(crate) fn unreadable_reply() -> Error {
     Error::new(ErrorKind::InternalServerError, text)
 }
 
-/// A job that the database has ended.
+/// The error for a job that the database has refused or aborted.
 fn refused(error: torc_txn::Error) -> Error {
     use torc_txn::Error as Cause;
     match error {

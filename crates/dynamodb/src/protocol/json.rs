@@ -1,5 +1,5 @@
-//! A request's JSON as a tree that borrows from the body. Operations read it once the model has checked its types, so
-//! the accessors can't fail: a member that is absent, null or of another type is `None`.
+//! A request's JSON as a tree that borrows from the body. Operations read it after validation has checked its types, so
+//! the accessors return no errors: a member that is absent, null or of another type is `None`.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -21,15 +21,15 @@ pub(crate) enum Json<'a> {
     Float(f64),
     Text(Cow<'a, str>),
     List(Vec<Json<'a>>),
-    /// In the order of the request.
+    /// The members, in the order of the request.
     Object(Vec<(Cow<'a, str>, Json<'a>)>),
 }
 
 pub(crate) struct Parsed<'a> {
     pub json: Json<'a>,
-    /// What lay too deep for any valid request has become null.
+    /// True if some values were nested too deeply for any valid request, and were replaced with null.
     pub is_cut: bool,
-    /// As [`Json::count`] has it.
+    /// The number of values, as [`Json::count`] counts them.
     pub values: usize,
 }
 
@@ -54,7 +54,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Itself and the values within it.
+    /// The number of values in this tree, including its root.
     pub(crate) fn count(&self) -> usize {
         1 + match self {
             Self::List(elements) => elements.iter().map(Self::count).sum(),
@@ -100,7 +100,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// AWS takes some strings too.
+    /// Like AWS, this also accepts some strings as booleans.
     pub(crate) fn as_bool(&self) -> Option<bool> {
         let is_one_of = |text: &str, words: [&str; 3]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
         match self {
@@ -111,7 +111,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Without its fraction, and clamped.
+    /// A number's fraction is dropped, and the result is clamped to the range of `i64`.
     pub(crate) fn as_integer(&self) -> Option<i64> {
         match self {
             Self::Integer(number) => Some(*number),
@@ -165,7 +165,7 @@ impl<'a> DeserializeSeed<'a> for Builder<'_> {
     }
 }
 
-/// The name of a member, which is not counted.
+/// Reads the name of a member, which does not count as a value.
 struct Key<'t>(Builder<'t>);
 
 impl<'a> DeserializeSeed<'a> for Key<'_> {

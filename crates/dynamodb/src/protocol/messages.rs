@@ -1,4 +1,5 @@
-//! The texts of all errors. Programs and test suites match on them, so they are AWS's own wherever AWS has the error.
+//! Building blocks for error messages, and the errors of malformed JSON. Each folder keeps its own messages in a file
+//! of this name. Programs and test suites match on them, so they are AWS's own wherever AWS has the error.
 
 use std::borrow::Cow;
 
@@ -13,7 +14,7 @@ pub(crate) fn excerpt(text: &str) -> Cow<'_, str> {
     shortened(text, QUOTE_BYTES_MAX)
 }
 
-/// The commonest beginning.
+/// A validation error with the prefix that most of AWS's have.
 pub(crate) fn invalid_parameter(what: impl std::fmt::Display) -> Error {
     Error::validation(format!("One or more parameter values were invalid: {what}"))
 }

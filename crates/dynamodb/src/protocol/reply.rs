@@ -1,5 +1,6 @@
-//! Replies. The leader writes their JSON but for the items, which it passes on as they are stored: the client's thread
-//! turns those into JSON. So no operation needs a type for its reply, and a stored reply can be sent again as it is.
+//! Builds replies. The leader writes a reply as JSON, except for items, which it embeds in their stored form; the
+//! client's thread converts those to JSON. So no operation needs a type for its reply, and a stored reply can be sent
+//! again as it is.
 //!
 //! ```text
 //! a job's replies:  HTTP status (LEB128) | a JSON object, with `01 | length | stored item` for each item
@@ -8,14 +9,15 @@
 use serde::Serialize;
 use torc_txn::codec::put_number;
 
-/// JSON has no raw control characters.
+/// Marks an embedded item. JSON has no raw control characters, so this byte is unambiguous.
 pub(crate) const ITEM_FOLLOWS: u8 = 1;
 
-/// The members of a JSON object. Their names are the API's, which need no escapes, or tables'.
+/// The members of a JSON object, without its braces. Their names come from the API or are table names, so they need no
+/// escapes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reply(Vec<u8>);
 
-/// What a member of a reply can be.
+/// A value that can be written as a member of a reply.
 pub(crate) trait Member {
     fn write(&self, out: &mut Vec<u8>);
 }
@@ -28,7 +30,7 @@ impl Reply {
         Self::default()
     }
 
-    /// Its members as they are stored.
+    /// The members in the form in which a reply is stored.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
@@ -37,7 +39,7 @@ impl Reply {
         Self(members.into())
     }
 
-    /// Appends it as the outcome of a job.
+    /// Appends the HTTP status and this object, which together are what a job replies.
     pub(crate) fn write_outcome(&self, status: u16, out: &mut Vec<u8>) {
         out.reserve(4 + self.0.len());
         put_number(out, status.into());
@@ -60,7 +62,7 @@ impl Reply {
         }
     }
 
-    /// With the members of the other too.
+    /// Appends the members of another reply.
     pub(crate) fn and(mut self, other: &Self) -> Self {
         self.0
             .extend((!self.0.is_empty() && !other.0.is_empty()).then_some(b','));
@@ -112,7 +114,7 @@ macro_rules! plain_members {
 
 plain_members!(str, String, bool, u64, usize, f64, serde_json::Value);
 
-/// Seconds since 1970.
+/// Converts milliseconds since 1970 to the API's timestamp, which is in seconds.
 pub(crate) fn date(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }

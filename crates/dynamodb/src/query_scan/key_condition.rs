@@ -1,4 +1,4 @@
-//! A key condition, checked against the keys of its source.
+//! Checks a key condition against the keys of the table or index that is queried.
 
 use crate::expression::{KeyCondition, KeyTest, messages as expression_messages};
 use crate::items::messages as item_messages;
@@ -10,7 +10,8 @@ use crate::query_scan::span::Span;
 use crate::storage::schema::KeyAttribute;
 use crate::value::Value;
 
-/// One partition, the values of its first sort keys, and a test of the next.
+/// What a key condition selects: one partition, fixed values for its leading sort key attributes, and a test of the
+/// next one.
 pub(super) struct Selection<'a> {
     pub partition: Vec<&'a Value>,
     equal: Vec<&'a Value>,
@@ -57,7 +58,7 @@ impl<'a> Selection<'a> {
         self.span_in(source, &self.partition)
     }
 
-    /// The same sort keys in any partition.
+    /// The span that the same conditions on sort keys select in another partition.
     pub(super) fn span_in(&self, source: TableOrIndex<'_>, partition: &[&Value]) -> Span {
         Span::of_key(source, partition, &self.equal, self.test)
     }
@@ -87,7 +88,8 @@ fn check_types(key: &KeyAttribute, test: &KeyTest) -> Result<()> {
     }
 }
 
-/// The values that keys are compared with must be possible as keys. That also bounds the names of a span.
+/// Checks that the values which keys are compared with have a valid length for keys. That also bounds the length of a
+/// span's bounds.
 pub(crate) fn check_lengths(
     source: TableOrIndex<'_>,
     partition: &[&Value],

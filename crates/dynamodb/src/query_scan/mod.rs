@@ -1,4 +1,5 @@
-//! Query and Scan. Each reads one page of a *span* of names in a *source*, which is a table or one of its indexes.
+//! Query and Scan. Each reads one page from a *span*, which is a range of record names in a table or in one of its
+//! indexes.
 
 pub(crate) mod key_condition;
 mod messages;

@@ -1,4 +1,4 @@
-//! Query: a page of one partition, in the order of its sort keys or against it.
+//! Query: a page of one partition, in ascending or descending order of its sort keys.
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
@@ -24,7 +24,7 @@ pub(crate) struct Query {
     page: PageRequest,
     key_condition: KeyCondition,
     is_backwards: bool,
-    /// An error names the parameter that the filter came in.
+    /// True if the filter came as `QueryFilter`. An error about the filter names its parameter.
     has_legacy_filter: bool,
 }
 
@@ -89,8 +89,8 @@ impl Query {
         }
     }
 
-    /// DynamoDB refuses a start key that no page of this query can have ended on. It looks at the key's shape before
-    /// the key condition, and at its sort keys before its partition.
+    /// The part of the query's span after `ExclusiveStartKey`. DynamoDB refuses a start key that no page of this query
+    /// can have ended on. It checks the key's shape before the key condition, and its sort keys before its partition.
     fn span_after(&self, source: TableOrIndex<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
         let name = start_key::name_of(source, key)?.ok_or_else(messages::invalid_start)?;
         let (selection, partition) = (selection?, start_key::values_in(key, &source.keys().partition));

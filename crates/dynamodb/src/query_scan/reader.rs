@@ -1,7 +1,7 @@
-//! Reading the items of one page.
+//! Reads the items of one page.
 //!
-//! A page ends at its `Limit` or after 1 MiB, both counted before filter and projection. It also ends once it has cost
-//! so much work, or so many reads of the store: the job holds up all others, and is stopped after a few seconds.
+//! A page ends at its `Limit` or after 1 MiB, both counted before filter and projection. It also ends at a limit on its
+//! work and on its scans of the store, because the job holds up all others, and would be stopped after a few seconds.
 
 use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;
@@ -18,17 +18,17 @@ use crate::storage::bucket::Bucket;
 use crate::storage::work::VISIT_NS;
 use crate::value::{Item, StoredItem};
 
-/// Most queries find a few items. Each further scan asks for twice as many.
+/// The records that the first scan asks for. Most queries find few items; each further scan asks for twice as many.
 const FIRST_SCAN_RECORDS: u32 = 64;
 /// What reading a record from the store and passing it on costs.
 const RECORD_NS: usize = 4_000;
 
-/// What a page has of each item that passes its filter.
+/// What a page returns of each item that passes its filter.
 #[derive(Clone, Copy)]
 pub(crate) enum Output<'a> {
     Nothing,
     Whole,
-    /// What a function makes of it, from so many paths.
+    /// The result of a projecting function. The number counts its paths, for the estimate of work.
     Part(&'a dyn Fn(&Item) -> Item, usize),
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Reader<'a> {
     pub limit: Option<u32>,
     pub is_consistent: bool,
     pub filter: Option<&'a Condition>,
-    /// Filter and output see the table's items, not the entries of the index.
+    /// True if each index entry's item is fetched from the table, so that filter and output see the whole item.
     pub fetches: bool,
     pub output: Output<'a>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Reader<'a> {
 #[derive(Default)]
 pub(crate) struct Page {
     pub items: Vec<StoredItem>,
-    /// The items that have passed the filter.
+    /// The number of items that have passed the filter.
     pub count: usize,
     pub scanned_count: usize,
     pub consumed: ConsumedCapacity,
@@ -57,9 +57,9 @@ pub(crate) struct Page {
 
 /// Where a page has ended before its span did.
 pub(crate) struct Stop {
-    /// What is left of the span begins at this bound.
+    /// The bound at which the rest of the span begins.
     pub front: Bytes,
-    /// The last record that was read in the span. There may have been only deleted ones.
+    /// The last record that was read in the span; `None` if the page has met only deleted records there.
     pub last: Option<StoredItem>,
 }
 
@@ -77,7 +77,7 @@ impl Reader<'_> {
         limit.saturating_sub(page.scanned_count as u32)
     }
 
-    /// Adds the items of a span to the page. Like DynamoDB, it does not look whether any follow a full page.
+    /// Adds the items of a span to the page. Like DynamoDB, it does not check whether any items follow a full page.
     pub(crate) async fn read(&self, bucket: &Bucket, mut rest: Span, page: &mut Page) -> Result<Option<Stop>> {
         let (mut last, mut bytes) = (None, 0);
         let mut records_max = self.records_left(page).min(FIRST_SCAN_RECORDS);
@@ -93,7 +93,8 @@ impl Reader<'_> {
                 })
                 .await;
             page.scans += 1;
-            // Deletions that are not stored yet empty a scan. They must not be passed one at a time.
+            // A scan comes back empty if it meets only deletions that are not stored yet. The next scans must grow
+            // whatever the `Limit` is, or they would skip those one at a time.
             let wanted = if found.records.is_empty() {
                 u32::MAX
             } else {
@@ -129,7 +130,7 @@ impl Reader<'_> {
         page.bytes += record.size();
         if self.fetches {
             stored = self.fetch(bucket, record).await?;
-            // DynamoDB rounds each up for the page's size too, which bounds the fetches.
+            // DynamoDB rounds each fetched item up for the page's size too, which bounds the number of fetches.
             page.bytes += stored.size().next_multiple_of(READ_UNIT_BYTES);
             page.consumed.add(None, read_units(stored.size(), self.is_consistent));
         }
@@ -155,7 +156,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// A local entry is written with its item, so that is there.
+    /// Reads the item of a local index's entry. Both are written together, so a missing item means damage.
     async fn fetch(&self, bucket: &Bucket, entry: &StoredItem) -> Result<StoredItem> {
         let table = self.source.table;
         let name = table

@@ -33,9 +33,9 @@ pub(super) struct PageRequest {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Select {
-    /// What the source has.
+    /// All attributes that the table or index which is read holds.
     Projected,
-    /// What the table has.
+    /// All attributes of the table's item, even if an index is read.
     All,
     Specific(Projection),
     Count,
@@ -90,7 +90,8 @@ impl PageRequest {
         }
     }
 
-    /// For a plan, whose schema may be old.
+    /// The table or index to read, without the checks of [`Self::source`]. This is for routing, where the schema may be
+    /// out of date.
     pub(super) fn any_source<'a>(&self, table: &'a Table) -> Option<TableOrIndex<'a>> {
         TableOrIndex::find(table, self.index.as_deref())
     }

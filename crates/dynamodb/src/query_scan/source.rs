@@ -25,18 +25,18 @@ impl<'a> TableOrIndex<'a> {
         Some(Self { table, index })
     }
 
-    /// The keys that order it.
+    /// The keys by which the table or index is ordered.
     pub(crate) fn keys(self) -> &'a Keys {
         self.index.map_or(&self.table.keys, |index| &index.keys)
     }
 
-    /// The keys that tell its records apart: an index's own, and the table's.
+    /// The keys that identify a record: an index's own, and the table's.
     pub(crate) fn all_keys(self) -> impl Iterator<Item = &'a KeyAttribute> {
         let others = self.table.keys.all().filter(move |key| !self.keys().has(&key.name));
         self.keys().all().chain(others)
     }
 
-    /// Of one of its records.
+    /// The attributes of [`Self::all_keys`] in one record.
     pub(crate) async fn key_of(self, bucket: &Bucket, record: &StoredItem) -> Result<Item> {
         let keys = bucket.decode_keys(self.table, record).await?.into_iter();
         Ok(keys
@@ -44,7 +44,7 @@ impl<'a> TableOrIndex<'a> {
             .collect())
     }
 
-    /// `None` unless the item has all keys.
+    /// The name of an item's record in this table or index; `None` unless the item has all keys.
     pub(crate) fn name_of(self, item: &Item) -> Option<Name> {
         let name = self.table.item_name(item)?;
         match self.index {
@@ -64,7 +64,8 @@ impl<'a> TableOrIndex<'a> {
         }
     }
 
-    /// True if the items must be fetched from the table for these paths, which only a local index does.
+    /// True if these paths need attributes that the index lacks, so that the items must be fetched from the table. Only
+    /// a local index can do that; a global one fails.
     pub(crate) fn must_fetch<'p>(self, paths: impl Iterator<Item = &'p Path>) -> Result<bool> {
         match self.lacks(paths) {
             Some((index, names)) if self.is_global() => Err(messages::not_projected(index, &names)),
@@ -72,7 +73,8 @@ impl<'a> TableOrIndex<'a> {
         }
     }
 
-    /// For a read by key. To a scan's filter, an attribute that the index lacks is just missing.
+    /// Refuses a filter on attributes that the index lacks. This applies only to reads by key: to a scan's filter, such
+    /// an attribute is just missing.
     pub(crate) fn check_filter(self, filter: &Condition) -> Result<()> {
         match self.lacks(filter.paths()) {
             Some((index, names)) => Err(messages::filter_not_projected(index, &names)),
@@ -80,7 +82,7 @@ impl<'a> TableOrIndex<'a> {
         }
     }
 
-    /// The name of the index, and a list of the attributes that it does not have.
+    /// The name of the index, and a list of the attributes among these paths that it lacks; `None` if it lacks none.
     fn lacks<'p>(self, paths: impl Iterator<Item = &'p Path>) -> Option<(&'a str, String)> {
         let index = self.index?;
         let names = paths.map(|path| path.attribute.as_str());

@@ -1,4 +1,4 @@
-//! Ranges of names: a whole source, a segment of it, or what a key condition selects.
+//! Ranges of record names: a whole table or index, a segment of it, or what a key condition selects.
 
 use bytes::Bytes;
 use torc_txn::Direction;
@@ -9,7 +9,7 @@ use crate::query_scan::source::TableOrIndex;
 use crate::storage::names::{Hash, after};
 use crate::value::Value;
 
-/// No name is longer.
+/// The limit on a bound that a client sends back. No record's name is longer.
 const BOUND_BYTES_MAX: usize = 4_096;
 
 /// The names from `start` up to, but without, `end`.
@@ -24,7 +24,7 @@ impl Span {
         Self::segment(source, 0, 1)
     }
 
-    /// One of `total` equal ranges of the hash, so a partition lies in one segment.
+    /// One of `total` equal ranges of the partition key's hash. So each partition lies in one segment.
     pub(crate) fn segment(source: TableOrIndex<'_>, segment: u32, total: u32) -> Self {
         let space = source.table.space(source.index);
         let bound = |segment: u128| match u64::try_from((segment << 64) / u128::from(total.max(1))) {
@@ -35,9 +35,11 @@ impl Span {
         Self { start, end }
     }
 
-    /// The records of a partition whose first sort keys have the values `equal`, and whose next passes the test.
+    /// The records of a partition whose leading sort key attributes have the values `equal`, and whose next one passes
+    /// the test.
     ///
-    /// A bound that includes an item is as tight as can be. So a page that ends on it leaves an empty span.
+    /// An inclusive upper bound is the very next name after its item. So a page that ends on that item leaves an empty
+    /// span.
     pub(crate) fn of_key(
         source: TableOrIndex<'_>,
         partition: &[&Value],
@@ -53,7 +55,7 @@ impl Span {
             Bytes::from(name)
         };
         let at = |value: &Value| joined(value, Value::push_as_key);
-        // An item's name ends with its keys; an entry's goes on.
+        // An item's name ends with its keys, whereas an index entry's name continues after them.
         let is_item = |sort_keys: usize| source.index.is_none() && sort_keys == source.keys().sort.len();
         let beyond = |name: &[u8], sort_keys| if is_item(sort_keys) { after(name) } else { end_of(name) };
         let above = |value: &Value| beyond(&at(value), equal.len() + 1);
@@ -71,7 +73,7 @@ impl Span {
         Self { start, end }
     }
 
-    /// Where it begins.
+    /// The slot in which the span begins.
     pub(crate) fn slot(&self) -> u16 {
         torc_txn::names::slot_in(&self.start)
     }
@@ -92,7 +94,7 @@ impl Span {
         }
     }
 
-    /// What is left from a bound on that a client has sent back; `None` if it is none of this span.
+    /// The rest of the span from a bound that a client has sent back; `None` if the bound does not lie in this span.
     pub(crate) fn resumed(&self, front: Bytes, direction: Direction) -> Option<Self> {
         let is_within = self.start <= front && front <= self.end && front.len() <= BOUND_BYTES_MAX;
         is_within.then(|| self.with_front(front, direction))
@@ -106,7 +108,7 @@ impl Span {
         Self { start, end }
     }
 
-    /// What is left once one of its names has been read.
+    /// The rest of the span after the record of this name has been read.
     pub(crate) fn past(&self, name: &Bytes, direction: Direction) -> Self {
         match direction {
             Direction::Forwards => self.with_front(after(name), direction),

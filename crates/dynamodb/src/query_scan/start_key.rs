@@ -1,8 +1,9 @@
 //! `LastEvaluatedKey`, which comes back as `ExclusiveStartKey`.
 //!
-//! It is the key of the last item read. But a page may pass millions of deleted records without finding an item, and
-//! their names hold only a hash of the partition key. Then it is a *position*, `{"torc:position": {"L": [{"S": …}]}}`,
-//! with a bound of names. No key is a list, so none looks like that.
+//! It is normally the key of the last item read. But a page may skip millions of deleted records without finding an
+//! item, and their names hold only a hash of the partition key. It is then a *position*,
+//! `{"torc:position": {"L": [{"S": …}]}}`, which holds a bound of record names. No key attribute is a list, so no real
+//! key looks like that.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

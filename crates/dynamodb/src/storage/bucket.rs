@@ -1,5 +1,5 @@
-//! A job's access to the pool: the tables' schemas. They are records like any other, so a change of one is ordered
-//! with the writes to its table.
+//! A job's access to the tables' bucket, and to the schemas in it. Schemas are records like any other, so a change of
+//! one is ordered with the writes to its table.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,18 +14,20 @@ use crate::protocol::job_errors as messages;
 use crate::storage::names::{self, TableNumber};
 use crate::storage::schema::Table;
 
-/// More than a pool can have at once.
+/// The capacity of the cache of schemas. It exceeds the number of tables that can exist at once.
 const DECODED_MAX: usize = 16_384;
 
-/// Schemas with the records that they were decoded from. Each use compares those, so none is ever stale.
+/// Caches decoded schemas with the records that they came from. Each use compares the record, so no stale schema is
+/// ever used.
 #[derive(Default)]
 struct Decoded(RefCell<BTreeMap<String, (Bytes, Rc<Table>)>>);
 
+/// The consistent bucket that holds all tables, as one job sees it.
 pub(crate) struct Bucket {
     pub tx: Rc<Tx>,
-    /// See [`Self::spend`].
+    /// The job's estimated work so far, which [`Self::spend`] counts.
     pub spent_ns: Cell<usize>,
-    /// Most jobs use one table, and several times.
+    /// The schema that was used last. Most jobs use one table several times.
     last: RefCell<Option<Rc<Table>>>,
 }
 
@@ -35,7 +37,7 @@ impl Bucket {
         Self { tx, spent_ns, last }
     }
 
-    /// The table of an operation on items.
+    /// The schema of a table. If there is none, the error has the text that operations on items use.
     pub(crate) async fn table(&self, name: &str) -> Result<Rc<Table>> {
         self.find(name).await?.ok_or_else(messages::no_table)
     }
@@ -65,7 +67,7 @@ impl Bucket {
         if decoded.len() >= DECODED_MAX {
             decoded.clear();
         }
-        // A copy, because the record may be a slice of a long entry of the log.
+        // The record is copied, because it may be a slice that would keep a long Raft log entry in memory.
         decoded.insert(name.into(), (Bytes::copy_from_slice(record), table.clone()));
         Ok(table)
     }
@@ -86,7 +88,7 @@ impl Bucket {
         self.tx.delete(names::owner(number));
     }
 
-    /// For operations that add data.
+    /// Fails if the disk is nearly full. Operations that add data call this first.
     pub(crate) fn check_space(&self) -> Result<()> {
         if self.tx.moment().is_full {
             Err(messages::disk_full())

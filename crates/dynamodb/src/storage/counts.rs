@@ -1,6 +1,7 @@
-//! The counts of a table's items and bytes, and of those of its indexes. They are the sum of its records in the space
-//! `C`, modulo 2^64, so a job may add to any that it can reach. A whole pool has one, and a split one about one in each
-//! group: the sweep adds the others to that in the group's first slot.
+//! The counts of a table's items and bytes, and of those of its indexes. The counts are the sum, modulo 2^64, of the
+//! table's records in the space `C`, so a job may add to any of them that it can reach. An unsplit bucket has one such
+//! record for a table. A split one has about one in each group, since the sweep merges the others into the record in
+//! the group's first slot.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot, TableNumber};
 use crate::storage::schema::{Scope, Table};
 
-/// What it takes to ask a group for its counts. It counts as work, so that a job on many tables can leave them out.
+/// The estimated cost of asking a group for its counts. It is charged as work, so that a job on many tables can notice
+/// the cost and omit their counts.
 const GROUP_NS: usize = 500_000;
 
 /// The items and bytes of a table (`None`) and of its indexes.
@@ -35,7 +37,7 @@ impl Counts {
         postcard::from_bytes(record).ok()
     }
 
-    /// An item or entry of the old size has been replaced by one of the new; `None` for none.
+    /// Counts the replacement of an item or index entry, given its old and new size. `None` means that it is absent.
     pub(crate) fn replace(&mut self, scope: Option<Scope>, old: Option<usize>, new: Option<usize>) {
         let items = u64::from(new.is_some()).wrapping_sub(old.is_some().into());
         let bytes = (new.unwrap_or(0) as u64).wrapping_sub(old.unwrap_or(0) as u64);
@@ -51,7 +53,7 @@ impl Counts {
         (count.items, count.bytes) = (count.items.wrapping_add(items), count.bytes.wrapping_add(bytes));
     }
 
-    /// A sum is below 0 only after damage.
+    /// Replaces negative sums, which only damage can cause, with 0.
     pub(crate) fn at_least_zero(mut self) -> Self {
         for Count { items, bytes } in self.0.values_mut() {
             [*items, *bytes] = [*items, *bytes].map(|number| number.cast_signed().max(0).cast_unsigned());
@@ -61,12 +63,12 @@ impl Counts {
 }
 
 impl Bucket {
-    /// In a split pool this needs every group.
+    /// Sums a table's counts. In a split bucket this reads from every group.
     pub(crate) async fn counts(&self, table: &Table) -> Counts {
         self.sum_counts(table.number, drop).await
     }
 
-    /// The same, and deletes their records.
+    /// Sums a table's counts, and deletes their records.
     pub(crate) async fn take_counts(&self, table: &Table) -> Counts {
         self.sum_counts(table.number, |name| self.tx.delete(name)).await
     }
@@ -87,7 +89,8 @@ impl Bucket {
         sum.at_least_zero()
     }
 
-    /// The record to which a job adds that can reach the slot of this name.
+    /// Reads the record of counts that a job should add to when it writes the record `name`. That is the one in the
+    /// group's first slot if the job can reach it, and otherwise the one in the slot of `name`.
     pub(crate) async fn counts_near(&self, table: TableNumber, name: &[u8]) -> CountsRecord {
         let first = self.tx.slots().first;
         let name = names::counts(

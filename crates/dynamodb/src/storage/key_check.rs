@@ -15,19 +15,19 @@ pub(crate) struct BadKey<'a> {
 pub(crate) enum KeyFault<'a> {
     Type(&'a Value),
     Empty,
-    /// With the attributes before it in its half of the key.
+    /// The key is too long. `bytes` includes the preceding attributes of the same partition key or sort key.
     Length {
         bytes: usize,
         bytes_max: usize,
     },
 }
 
-/// True if none of the item's values is unfit for a key of this index.
+/// True if every value that the item has for a key of this index is valid as that key.
 pub(crate) fn fits(index: &Index, item: &Item) -> bool {
     first_bad_key(&index.keys, |name| item.get(name)).is_none()
 }
 
-/// The first fault. A missing attribute is none.
+/// The first key attribute whose value is invalid. Missing attributes are ignored.
 pub(crate) fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<BadKey<'a>> {
     for (half, bytes_max) in [
         (&keys.partition, PARTITION_KEY_BYTES_MAX),

@@ -1,9 +1,10 @@
-//! The names of the pool's records, as drawn in `docs/internals/dynamodb.md`. Numbers are big-endian.
+//! The names of the records in the tables' bucket, as drawn in `docs/internals/dynamodb.md`. Numbers are big-endian.
 //!
-//! The first eight bytes are the number of a table or global index (2), a space (1) and a place (5). The place is the
-//! beginning of the hash of a partition key, and its top 14 bits are the *slot*. All that a write of an item touches,
-//! but for global indexes and counts, has the item's slot. So a group can take over a range of slots as they are.
-//! Every group has the spaces in [`torc_txn::names::SHARED_SPACES`].
+//! A name begins with the number of a table or global index (2 bytes), a *space* that tells the kind of record (1), and
+//! the first bytes of the hash of a partition key (5). The top 14 bits of that hash prefix are the *slot*. All records
+//! that a write of an item touches have the item's slot, except for global index entries and counts. So a group can
+//! take over a range of slots without renaming any record. Every group has a copy of the spaces in
+//! [`torc_txn::names::SHARED_SPACES`].
 
 use std::hash::Hasher;
 use std::ops::Range;
@@ -14,53 +15,56 @@ use torc_txn::Name;
 
 use crate::value::Value;
 
-/// Names the records of a table or a global index. It is used again once they are all deleted.
+/// The number with which the names of a table's or a global index's records begin. It is reused once they are all
+/// deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct TableNumber(pub u16);
 
 impl TableNumber {
-    /// No name may begin with 0xff.
+    /// The numbers that tables and global indexes can have. The range ends where names would begin with 0xff, which
+    /// none may.
     pub(crate) const OF_TABLES: Range<u16> = 2..0xff00;
 
-    /// Of a record's name, if that belongs to a table or a global index.
+    /// The number in a record's name, if the record belongs to a table or a global index.
     pub(crate) fn of(name: &[u8]) -> Option<Self> {
         let number = u16::from_be_bytes(*name.first_chunk()?);
         Self::OF_TABLES.contains(&number).then_some(Self(number))
     }
 }
 
-/// What belongs to no table. Number 0 is the database's own, and so is the space `X` under this one.
+/// The number of the system records, which belong to no table. Number 0 is reserved for the database, and so is the
+/// space `X` under this number.
 pub(crate) const SYSTEM: TableNumber = TableNumber(1);
 
-/// Of a table: its items. Of a global index: its entries. A local index has its position, 0 to 4, for a space.
+/// The space of a table's items, or of a global index's entries. The space of a local index is its position, 0 to 4.
 pub(crate) const ITEMS: u8 = b'I';
-/// Of a table: the counts of its items and bytes, and of those of its indexes.
+/// The space of a table that counts its items and bytes, and those of its indexes.
 pub(crate) const COUNTS: u8 = b'C';
-/// Of a global index: the entries that a backfill has yet to write in other groups.
+/// The space of a global index that queues the entries which a backfill has yet to write in other groups.
 pub(crate) const BACKFILL_QUEUE: u8 = b'P';
-/// Of a global index: the same for writes.
+/// The space of a global index that queues the entries which clients' writes have yet to change in other groups.
 pub(crate) const WRITE_QUEUE: u8 = b'Q';
-/// Of a table: its tags, and its settings without effect.
+/// The space of a table's tags, and of the settings that are only stored and shown.
 const SETTINGS: u8 = b'M';
-/// Of the pool: the dates at which items expire.
+/// The system space of expiry records, which say when items expire.
 pub(crate) const EXPIRIES: u8 = b'D';
-/// Of the pool: how many numbers are in use, and its salt.
+/// The system space of the allocator of table numbers, which also holds the bucket's salt.
 const ALLOCATOR: u8 = b'N';
-/// Of the pool: the table of each number that is taken.
+/// The system space that maps each number in use to the name of its table.
 const OWNERS: u8 = b'O';
-/// Of the pool: what the sweep has yet to do.
+/// The system space of unfinished background tasks.
 pub(crate) const TASKS: u8 = b'W';
-/// Of the pool: which groups have done their shares of that.
+/// The system space that records for which slots each background task is done.
 pub(crate) const COMPLETIONS: u8 = b'Y';
-/// Of the pool: each table's schema, by its name.
+/// The system space of schemas, by table name.
 pub(crate) const SCHEMAS: u8 = b'T';
-/// Of the pool: the replies to writes that may be sent again.
+/// The system space of stored replies to writes that may be sent again.
 pub(crate) const REPLIES: u8 = b'A';
-/// Of the pool: the description of each stream.
+/// The system space of the descriptions of streams.
 pub(crate) const STREAMS: u8 = b'S';
-/// Of the pool: which of those have ended.
+/// The system space that lists the streams which have ended.
 pub(crate) const ENDED_STREAMS: u8 = b'Z';
-/// Of the pool: the tables that are being restored.
+/// The system space of the tables that are being restored.
 pub(crate) const RESTORE: u8 = b'R';
 
 /// The hash of a partition key.
@@ -81,10 +85,11 @@ impl Hash {
     }
 }
 
+/// The first five bytes of a [`struct@Hash`]. They follow the space in a record's name, and decide its slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HashPrefix(pub [u8; 5]);
 
-/// The top 14 bits of a place.
+/// The top 14 bits of a hash prefix. Each group of a split bucket owns a range of slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot(pub u16);
 
@@ -93,7 +98,7 @@ impl Slot {
         Self(torc_txn::names::slot_in(name))
     }
 
-    /// Its first place.
+    /// The lowest hash prefix in this slot.
     pub(crate) fn hash_prefix(self) -> HashPrefix {
         let [high, low] = (self.0 << 2).to_be_bytes();
         HashPrefix([high, low, 0, 0, 0])
@@ -106,7 +111,7 @@ pub(crate) struct Bounds {
     pub end: Name,
 }
 
-/// What all names of a space begin with.
+/// The prefix that all names in a space share.
 pub(crate) fn space(number: TableNumber, space: u8) -> [u8; 3] {
     let [high, low] = number.0.to_be_bytes();
     [high, low, space]
@@ -136,7 +141,7 @@ pub(crate) fn owner(number: TableNumber) -> Name {
     at(SYSTEM, OWNERS, HashPrefix::default(), &number.0.to_be_bytes())
 }
 
-/// What follows the place.
+/// The part of a name after its hash prefix.
 pub(crate) fn rest(name: &[u8]) -> &[u8] {
     name.get(8..).unwrap_or_default()
 }
@@ -146,7 +151,7 @@ pub(crate) fn after(name: &[u8]) -> Name {
     [name, &[0]].concat().into()
 }
 
-/// The lowest name of a number or a space, and the first beyond it.
+/// The range of all names that begin with this prefix, which is a number or a space.
 pub(crate) fn bounds(prefix: &[u8]) -> Bounds {
     let start = [prefix, &[0; 8][prefix.len()..]].concat();
     Bounds {

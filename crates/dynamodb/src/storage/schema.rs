@@ -1,4 +1,4 @@
-//! What operations on items need to know of a table, and where its items and index entries lie.
+//! A table's schema, and the names of its items and index entries, which follow from it.
 //!
 //! ```text
 //! item:         table  | 'I'  | hash of the partition key | sort key
@@ -16,26 +16,28 @@ use crate::protocol::reply::Reply;
 use crate::storage::names::{self, Hash, TableNumber};
 use crate::value::{Item, Scalar, Value};
 
-/// It is stored as JSON, so that later releases can add fields.
+/// A table's schema. It is stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub name: String,
     pub number: TableNumber,
-    /// The number that it was created with, if it was restored since. The names of its entries derive from that.
+    /// The number that the table was created with, if it has been restored since. The names of its index entries derive
+    /// from that number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_number: Option<TableNumber>,
-    /// Keys the hashes, so that no list of keys crowds one slot in every table. A later table of this name has the
-    /// same, so a retry finds the record of its first attempt.
+    /// The key of the hash function, so that no fixed list of partition keys crowds one slot in every table. A later
+    /// table of this name gets the same salt, so a retry still finds the record of its first attempt.
     pub salt: u64,
     /// One attribute in the partition key, and at most one in the sort key.
     pub keys: Keys,
     pub indexes: Vec<Index>,
     /// The attribute that says when an item expires.
     pub ttl: Option<String>,
-    /// Attributes that did so earlier. Items may have expiry records for them until the sweep has been through.
+    /// Earlier TTL attributes. Items may have expiry records for them until a background task has visited all items.
     #[serde(default)]
     pub former_ttls: Vec<String>,
-    /// Against deletion. It is not among the settings, since a table whose settings are damaged can be deleted.
+    /// Deletion protection. It is in the schema and not in the settings, since a table whose settings are damaged can
+    /// still be deleted.
     #[serde(default)]
     pub is_protected: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,18 +62,18 @@ pub(crate) struct Index {
     pub scope: Scope,
     pub keys: Keys,
     pub projected: Projected,
-    /// Writes keep it, but older items may be missing: it can't be read yet.
+    /// Writes already maintain the index, but older items may be missing from it, so it can't be read yet.
     pub is_backfilling: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Scope {
-    /// Its position among the table's local indexes.
+    /// A local index, with its position among the table's local indexes.
     Local(u8),
     Global(TableNumber),
 }
 
-/// What an index holds beside its own keys and the table's.
+/// The attributes that an index holds besides its own keys and the table's.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Projected {
     All,
@@ -88,7 +90,8 @@ impl Keys {
         self.all().any(|key| key.name == name)
     }
 
-    /// `None` if the item lacks a key, or has one of another type.
+    /// The record name that the item's values of these keys give in a space. `None` if the item lacks a key, or has one
+    /// of another type.
     fn name_in(&self, space: [u8; 3], salt: u64, item: &Item) -> Option<Vec<u8>> {
         let value = |key: &KeyAttribute| item.get(&key.name).filter(|value| value.scalar() == Some(key.scalar));
         let partition: Vec<&Value> = self.partition.iter().map(value).collect::<Option<_>>()?;
@@ -117,12 +120,12 @@ impl Table {
         })
     }
 
-    /// True for its own number, and for those of its global indexes.
+    /// True for the table's own number, and for those of its global indexes.
     pub(crate) fn uses(&self, number: TableNumber) -> bool {
         self.number == number || self.global_indexes().any(|(own, _)| own == number)
     }
 
-    /// Its own, and those of each index.
+    /// The key attributes of the table and of each index.
     pub(crate) fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         (self.keys.all()).chain(self.indexes.iter().flat_map(|index| index.keys.all()))
     }
@@ -131,12 +134,12 @@ impl Table {
         self.key_attributes().map(|key| (&*key.name, key.scalar)).collect()
     }
 
-    /// All by which an item may have an expiry record.
+    /// The current and former TTL attributes: all for which an item may have an expiry record.
     pub(crate) fn ttl_attributes(&self) -> impl Iterator<Item = &String> {
         self.ttl.iter().chain(&self.former_ttls)
     }
 
-    /// What the names of its items begin with, or those of an index's entries.
+    /// The prefix of the names of the table's items, or of an index's entries.
     pub(crate) fn space(&self, index: Option<&Index>) -> [u8; 3] {
         match index.map(|index| index.scope) {
             None => names::space(self.number, names::ITEMS),
@@ -196,17 +199,17 @@ impl StreamView {
     }
 }
 
-/// What a table's schema has of its last stream.
+/// What a table's schema records of its latest stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LatestStream {
     pub label: String,
     pub view: StreamView,
-    /// `None` once it is disabled.
+    /// The stream's topic in the change feed; `None` once the stream is disabled.
     pub topic: Option<u64>,
 }
 
 impl LatestStream {
-    /// Its members in a `TableDescription`.
+    /// The members that describe the stream in a `TableDescription`.
     pub(crate) fn describe(&self, table_arn: &str) -> Reply {
         let enabled = (Reply::new().with("StreamEnabled", true)).with("StreamViewType", self.view.name());
         Reply::new()

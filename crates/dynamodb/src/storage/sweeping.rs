@@ -13,22 +13,23 @@ use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
 use crate::storage::schema::Table;
 
-/// A turn ends once it has read this much. It writes little more.
+/// A turn of the sweep ends once it has read this many bytes. It writes little more than it reads.
 pub(crate) const TURN_BYTES: usize = 1 << 20;
-/// Items in a turn. Each costs a read, and clients wait meanwhile.
+/// The items that a turn handles. Each costs a read, and clients wait meanwhile.
 pub(crate) const TURN_ITEMS: u32 = 128;
-/// Work that was aborted is tried again after this.
+/// The delay before aborted work is tried again.
 pub(crate) const RETRY_MS: u64 = 500;
-/// Far longer than it takes until a damaged record is repaired from another node, if one has it.
+/// How long to wait for a damaged record. Repairing it from another node, if one has it, takes far less.
 pub(crate) const REPAIR_MS: u64 = 60_000;
 
-/// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
+/// Reads one record with a scan, which shows the sweep a damaged record as an empty one. A get would abort the sweep.
 pub(crate) async fn peek(bucket: &Bucket, name: &Name) -> Option<Bytes> {
     let mut walk = Walk::new(name.clone(), names::after(name), 1);
     walk.next(&bucket.tx).await.map(|(_, record)| record)
 }
 
-/// The table that a number belongs or belonged to, or a later one of its name. An error means damage.
+/// The table that a number belongs or belonged to, or a later table of the same name. An error means that a record is
+/// damaged.
 pub(crate) async fn table_of(bucket: &Bucket, number: TableNumber) -> Result<Option<Rc<Table>>> {
     let Some(owner) = peek(bucket, &names::owner(number)).await else {
         return Ok(None);
@@ -39,7 +40,7 @@ pub(crate) async fn table_of(bucket: &Bucket, number: TableNumber) -> Result<Opt
     record.map(|record| bucket.decode_schema(name, &record)).transpose()
 }
 
-/// Those in the group's first slot.
+/// Reads the table's record of counts in the group's first slot.
 pub(crate) async fn counts_of(bucket: &Bucket, table: &Table) -> Result<Counts> {
     match peek(bucket, &names::counts(table.number, Slot(bucket.tx.slots().first))).await {
         Some(record) => Counts::decode(&record).ok_or_else(damaged),
@@ -47,7 +48,8 @@ pub(crate) async fn counts_of(bucket: &Bucket, table: &Table) -> Result<Counts> 
     }
 }
 
-/// One page, which may be short or empty before the range ends: the store skips only so many tombstones.
+/// Scans one page. It may be short or empty before the range ends, since the store skips only a bounded number of
+/// tombstones.
 pub(crate) async fn page(bucket: &Bucket, start: Name, end: Name, records_max: u32) -> Page {
     bucket.tx.scan(Range::forwards(start, end, records_max)).await
 }

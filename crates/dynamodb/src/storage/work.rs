@@ -1,5 +1,6 @@
-//! A job's work, in estimated nanoseconds. Counting it lets the node pause, ends a page or a batch, and refuses what
-//! would hold up all tables for too long. The estimates depend on the data alone, so all leaders decide alike.
+//! Counts a job's work, in estimated nanoseconds. The count decides when the job yields to the node's other work, when
+//! a page or a batch ends, and when a request is refused because it would hold up all tables for too long. The
+//! estimates depend on the data alone, so all leaders decide alike.
 
 use crate::limits::JOB_WORK_MAX;
 use crate::protocol::error::Result;
@@ -8,11 +9,11 @@ use crate::storage::bucket::Bucket;
 use crate::storage::schema::Table;
 use crate::value::{Item, StoredItem, item_weight};
 
-/// Making and dropping a value, beside its bytes. Each of those counts as one nanosecond.
+/// The cost of building and dropping one value. Each of its bytes costs one more nanosecond.
 const BUILT_VALUE_NS: usize = 128;
-/// Passing a stored byte, which may be a whole value.
+/// The cost of skipping over a stored byte, which may be a whole value.
 pub(crate) const PASSED_BYTE_NS: usize = 4;
-/// Finding a name or comparing a value, beside its bytes.
+/// The cost of finding a name or comparing a value, apart from its bytes.
 pub(crate) const VISIT_NS: usize = 16;
 
 impl Bucket {
@@ -23,7 +24,7 @@ impl Bucket {
         self.tx.work(self.work() - before).await;
     }
 
-    /// What has been spent, in microseconds.
+    /// The job's work so far, in microseconds.
     pub(crate) fn work(&self) -> usize {
         self.spent_ns.get() / 1_000
     }
@@ -41,7 +42,7 @@ impl Bucket {
         Ok(item)
     }
 
-    /// Only the attributes that are keys of the table or of an index.
+    /// Decodes only the attributes that are keys of the table or of an index.
     pub(crate) async fn decode_keys(&self, table: &Table, stored: &StoredItem) -> Result<Item> {
         let names = Vec::from_iter(table.key_attributes().map(|key| key.name.as_str()));
         let item = stored.decode_only(|name| names.contains(&name))?;
@@ -50,7 +51,7 @@ impl Bucket {
         Ok(item)
     }
 
-    /// For an item that the job has made. It counts the making too.
+    /// Encodes an item that the job has built, and counts the work of building it too.
     pub(crate) async fn encode(&self, item: &Item) -> StoredItem {
         self.spend(item_weight(item, BUILT_VALUE_NS)).await;
         StoredItem::new(item)

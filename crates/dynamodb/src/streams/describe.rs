@@ -16,7 +16,7 @@ use crate::storage::schema::key_schema;
 use crate::streams::shards::{self, Lineage};
 use crate::streams::stream::{KeptStream, Stream, StreamId};
 
-/// And as many shards.
+/// The most streams in a page of ListStreams, and the most shards in a page of DescribeStream.
 const PAGE_STREAMS_MAX: u8 = 100;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) struct ListStreams {
 pub(crate) struct DescribeStream {
     stream: StreamId,
     after_shard: String,
-    /// It asks for this shard's children.
+    /// The shard whose children `ShardFilter` asks for.
     parent: Option<String>,
     limit: u8,
 }
@@ -125,7 +125,7 @@ impl Command for DescribeStream {
                 is_cut = true;
                 break;
             }
-            // The floor is that of the first group.
+            // `floor` is the first group's trim point, so it applies only to that group's open shard.
             let first = shard
                 .start
                 .max(if shard.first == 0 && end.is_none() { floor } else { 0 })

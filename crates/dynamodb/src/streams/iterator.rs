@@ -1,4 +1,5 @@
-//! Shard iterators. Each holds all that reading on takes, so any node serves it: `ARN|shard|revision|issued`.
+//! Shard iterators. Each holds all the state that is needed to continue reading, so any node can serve it. Its text is
+//! `ARN|shard|revision|issued`.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,7 @@ use crate::streams::messages;
 use crate::streams::shards::Shard;
 use crate::streams::stream::{Stream, StreamId};
 
-/// How long an iterator holds, in milliseconds.
+/// How long an iterator is valid, in milliseconds.
 pub(super) const VALID_MS: u64 = 15 * 60_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

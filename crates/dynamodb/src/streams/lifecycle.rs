@@ -11,13 +11,13 @@ use crate::storage::schema::{LatestStream, StreamView, Table};
 use crate::streams::messages;
 use crate::streams::stream::{KeptStream, Stream, StreamId};
 
-/// So many ended streams are looked at whenever another one ends.
+/// Whenever a stream ends, this many ended streams are checked for whether their descriptions can be deleted.
 const FORGOTTEN_AT_ONCE: u32 = 8;
 
 impl StreamView {
     const ALL: [Self; 4] = [Self::KeysOnly, Self::NewImage, Self::OldImage, Self::NewAndOldImages];
 
-    /// The view of the stream that a request enables.
+    /// The view type of the stream that a request enables; `None` if it enables none.
     pub(crate) fn of(request: &Json<'_>) -> Result<Option<Self>> {
         let asked = request.get("StreamSpecification");
         let Some(asked) = asked.filter(|asked| asked.bool("StreamEnabled") == Some(true)) else {
@@ -115,7 +115,7 @@ async fn forget_old(bucket: &Bucket) -> Result<()> {
     Ok(())
 }
 
-/// `2026-11-23T16:00:00.000`.
+/// Formats a time as a stream label, such as `2026-11-23T16:00:00.000`.
 fn label(ms: u64) -> String {
     let at = time::UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).unwrap_or(time::UtcDateTime::UNIX_EPOCH);
     let (year, month, day) = (at.year(), u8::from(at.month()), at.day());

@@ -1,5 +1,5 @@
-//! DynamoDB Streams. A stream is a topic of the pool's change feed, to which each write of an item appends a record.
-//! Each group has a shard of it.
+//! DynamoDB Streams. A stream is a topic of the bucket's change feed, to which each write of an item appends a record.
+//! Each group has its own shard of a stream.
 
 mod describe;
 mod iterator;

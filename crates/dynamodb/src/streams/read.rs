@@ -40,7 +40,7 @@ pub(crate) struct GetRecords {
 }
 
 pub(super) fn iterator(request: &Json<'_>) -> Result<GetShardIterator> {
-    // Some clients keep a sequence number as a number, and so lose its first zeros.
+    // Some clients keep a sequence number as an integer, and so drop its leading zeros.
     let revision = |text: &str| {
         let number = text
             .parse::<u128>()
@@ -68,20 +68,20 @@ pub(super) fn records(request: &Json<'_>) -> Result<GetRecords> {
     Ok(GetRecords { iterator, limit })
 }
 
-/// A shard as its group has it.
+/// A shard with the range of revisions that its group still has.
 struct OpenedShard {
     stream: Stream,
     shard: Shard,
-    /// Its records up to this revision are gone.
+    /// The shard's records up to this revision have been trimmed.
     floor: u64,
-    /// Its last revision, if a split has closed it.
+    /// The shard's last revision, if a split has closed it.
     end: Option<u64>,
     /// The floor of its topic, which the group's earlier and later shards share.
     topic_floor: u64,
 }
 
 impl OpenedShard {
-    /// It must have all records after this revision.
+    /// Finds a shard. If `after` is given, it fails unless the shard still has all records after that revision.
     async fn find(bucket: &Bucket, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
         let KeptStream {
             stream,
@@ -107,8 +107,9 @@ impl OpenedShard {
         }
     }
 
-    /// A reader that begins at the oldest record relies on getting all of the last 24 hours. It is refused only for as
-    /// long as an iterator lasts, since libraries answer this error by beginning at the oldest record again.
+    /// Refuses to read from `TRIM_HORIZON` if records were dropped early, since such a reader relies on getting all of
+    /// the last 24 hours. It is refused only for as long as an iterator lasts, since libraries answer this error by
+    /// beginning at the oldest record again.
     async fn check_trim_horizon(&self, bucket: &Bucket) -> Result<()> {
         let topic = Topic(self.stream.topic);
         if self.floor > self.shard.start && bucket.tx.has_dropped_records(topic, self.topic_floor, VALID_MS).await? {
@@ -184,7 +185,7 @@ impl Command for GetRecords {
         let own = (page.records.iter()).take_while(|record| end.is_none_or(|end| record.position.revision <= end));
         let records = own.map(|record| record::describe(record, &stream, shard));
         let records: Vec<Reply> = records.collect::<Option<_>>().ok_or_else(damaged)?;
-        // Each record has a revision of its own.
+        // Each record has a revision of its own, so the iterator needs to hold only the last revision that was read.
         let after = page.next.revision - u64::from(page.next.part == 0);
         let is_closed = end.is_some_and(|end| after >= end) || (page.is_last && stream.ended.is_some());
         let next = (!is_closed).then(|| ShardIterator::text(&stream, shard, after, now_ms));

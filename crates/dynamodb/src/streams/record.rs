@@ -1,4 +1,4 @@
-//! A stream's records. An item that the view leaves out, or that did not exist, is empty.
+//! The encoding of a stream's records. An image is empty if the view type leaves it out, or if the item did not exist.
 //!
 //! ```text
 //! event (1) | length | keys | length | old item | length | new item
@@ -28,7 +28,8 @@ pub(crate) enum Cause {
     Expiry,
 }
 
-/// Tells the table's stream, if it has one, that an item has changed. `attributes` are the old or the new ones.
+/// Appends a record of an item's change to the table's stream, if it has one. `attributes` supplies the keys, and may
+/// be the old or the new item.
 pub(crate) async fn append(
     bucket: &Bucket,
     table: &Table,

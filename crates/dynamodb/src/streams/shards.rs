@@ -1,5 +1,5 @@
-//! Shards. A shard is what one group appends to a stream between two splits, so it follows from the pool's splits
-//! alone. A split closes the parent's shard, and begins one in each half.
+//! Shards. A shard is what one group appends to a stream between two splits, so the shards follow from the bucket's
+//! splits alone. A split closes the parent's shard, and begins one in each half.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +11,24 @@ use crate::streams::stream::Stream;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Shard {
-    /// Its records have higher revisions.
+    /// The revision after which the shard's records begin.
     pub start: u64,
-    /// The first slot of its group.
+    /// The first slot of the shard's group.
     pub first: u16,
-    /// When its split was made, if that [is dated](Fork::is_dated).
+    /// When the split that began the shard was made, if that split [is dated](Fork::is_dated).
     began_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lineage {
     pub parent: Option<Shard>,
-    /// The split that has closed it.
+    /// The split that has closed the shard.
     pub end: Option<Fork>,
 }
 
 impl Shard {
-    /// Readers take the number for the millisecond at which the shard began: Flink skips to the end of a shard that is
-    /// older than itself.
+    /// The shard's id. Readers take the number in it for the millisecond at which the shard began: Flink skips to the
+    /// end of a shard that began before Flink was started.
     ///
     /// ```text
     /// shardId-NUMBER-SUFFIX      suffix = topic ^ (is dated: 1 bit | end of `start`: 17 bits | `first`: 14 bits)
@@ -41,7 +41,8 @@ impl Shard {
         format!("shardId-{:020}-{suffix:08x}", self.number(stream))
     }
 
-    /// A shard that is not dated keeps the number of 0.3.0, or its readers would take it for a new one.
+    /// The number in the shard's id. A shard that is not dated keeps the number that release 0.3.0 gives it, or its
+    /// readers would take it for a new shard.
     fn number(self, stream: &Stream) -> u64 {
         match self.began_ms {
             Some(began_ms) => began_ms.max(stream.created_ms.saturating_add(1)),
@@ -55,13 +56,13 @@ impl Shard {
         Some((u32::from_str_radix(suffix, 16).ok()? ^ stream.topic as u32) as u16 % SLOTS)
     }
 
-    /// A revision, and six digits that tell groups apart.
+    /// A record's sequence number: its revision, and six digits that tell groups apart.
     pub(super) fn sequence_number(self, revision: u64) -> String {
         format!("{revision:020}{:06}", self.first)
     }
 }
 
-/// The shards of the groups whose splits these are.
+/// The stream's shards in the groups that took part in these splits.
 pub(super) fn all(stream: &Stream, mut forks: Vec<Fork>) -> BTreeMap<Shard, Lineage> {
     forks.retain(|fork| stream.ended.is_none_or(|ended| fork.revision <= ended));
     forks.sort_by_key(|fork| (fork.revision, fork.child));
@@ -94,7 +95,8 @@ pub(super) fn all(stream: &Stream, mut forks: Vec<Fork>) -> BTreeMap<Shard, Line
 }
 
 /// The shards that DescribeStream lists after the id `after`. They are in the order of their ids, except that dated
-/// ones come last, and children after their parents: a clock may be behind, and a number of 0.3.0 far in the future.
+/// ones come last, and children after their parents. Ids alone would not ensure that: a clock may be behind, and an
+/// undated shard's number may lie far in the future.
 pub(super) fn listed(stream: &Stream, forks: Vec<Fork>, after: &str) -> Vec<(Shard, Lineage)> {
     let mut all = Vec::from_iter(all(stream, forks));
     let mut ranks = BTreeMap::new();
@@ -137,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Without their leading zeros.
+    /// The ids of the listed shards, without their prefix and leading zeros.
     fn ids(forks: &[Fork], after: &str) -> Vec<String> {
         let stream = stream();
         let shards = listed(&stream, forks.into(), &format!("shardId-{after:0>29}"));

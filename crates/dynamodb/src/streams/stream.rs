@@ -1,8 +1,8 @@
 //! The stored description of a stream. It outlasts its table for as long as the stream's records do.
 //!
 //! ```text
-//! pool | 'S' | place 0 | table's name | 0 | label            the stream, as JSON
-//! pool | 'Z' | place 0 | topic (8)                           the name of that record, once the stream has ended
+//! SYSTEM | 'S' | prefix 0 | table's name | 0 | label            the stream, as JSON
+//! SYSTEM | 'Z' | prefix 0 | topic (8)                           the name of that record, once the stream has ended
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -19,17 +19,17 @@ use crate::storage::schema::{Keys, StreamView};
 use crate::streams::messages;
 use crate::validation::arn;
 
-/// It is stored as JSON, so that later releases can add fields.
+/// A stream's description. It is stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Stream {
     pub id: StreamId,
     pub region: String,
     pub keys: Keys,
     pub view: StreamView,
-    /// The revision at which it began.
+    /// The stream's topic in the change feed, which is the revision at which the stream began.
     pub topic: u64,
     pub created_ms: u64,
-    /// The revision at which it ended.
+    /// The revision at which the stream was disabled.
     pub ended: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
@@ -42,7 +42,7 @@ pub(super) struct KeptStream {
     pub floor: u64,
 }
 
-/// What counts of a stream's ARN.
+/// The parts of a stream's ARN that identify it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StreamId {
     pub table: String,
@@ -60,7 +60,7 @@ impl StreamId {
 
     pub(super) fn name(&self) -> Name {
         let rest = [self.table.as_bytes(), &[0], self.label.as_bytes()].concat();
-        // A faulty peer may send any text.
+        // The name is cut to a valid length, since a faulty peer may send any text.
         names::at(
             names::SYSTEM,
             names::STREAMS,
@@ -76,7 +76,7 @@ impl StreamId {
 }
 
 impl Stream {
-    /// With the revision up to which its records are gone.
+    /// Reads a stream's description. Fails if there is none, or if the stream has ended and is no longer kept.
     pub(super) async fn find(bucket: &Bucket, id: &StreamId) -> Result<KeptStream> {
         let found = match bucket.tx.get(&id.name()).await {
             Some(record) => Self::if_kept(bucket, &record).await?,
@@ -88,7 +88,8 @@ impl Stream {
     pub(super) async fn if_kept(bucket: &Bucket, record: &[u8]) -> Result<Option<KeptStream>> {
         let stream: Self = serde_json::from_slice(record).map_err(|_| damaged())?;
         let topic = bucket.tx.topic(Topic(stream.topic)).await?;
-        // A group opens the topic with its first record.
+        // A group opens the topic only with its first record, so in a split bucket the stream may have records in other
+        // groups alone.
         let is_young = |ended_ms: u64| bucket.tx.moment().wall_ms < ended_ms.saturating_add(TOPIC_KEPT_MS);
         let may_be_elsewhere =
             bucket.tx.is_split() && (stream.ended.is_none() || stream.ended_ms.is_some_and(is_young));

@@ -1,7 +1,8 @@
-//! Backfills: they give the items that a table had before a change of its schema what later writes give theirs. Writes
-//! keep the new index or expiry records from the change on, so it does not matter on which side of the cursor they are.
+//! Backfills create the index entries or expiry records of the items that a table had before a change of its schema.
+//! Writes maintain those from the change on, so it does not matter on which side of the cursor they fall.
 //!
-//! A damaged item may yet be repaired, and would then be missing from the index. So a backfill waits before it skips.
+//! A damaged item may yet be repaired, and would then be missing from the index. So a backfill waits before it skips
+//! one.
 
 use torc_txn::Name;
 
@@ -16,7 +17,7 @@ use crate::sweep::tasks::StepOutcome;
 use crate::ttl;
 use crate::value::{Item, StoredItem};
 
-/// A backfill waits while so many of its entries are queued.
+/// A backfill waits while more than this many of its entries are queued.
 const QUEUED_MAX: usize = 512;
 
 /// The next items of a table, or entries of a global index.
@@ -84,7 +85,7 @@ pub(super) fn must_wait(bucket: &Bucket, index: TableNumber) -> bool {
     queues::of_backfill(bucket, index).is_none_or(|queued| queued > QUEUED_MAX)
 }
 
-/// The next items of a table or entries of a global index, and how the chore stands once they are done.
+/// Reads and decodes the next page of a table's items, or of a global index's entries.
 pub(super) async fn items(bucket: &Bucket, number: TableNumber, from: &[u8], skips_damage: bool) -> ItemPage {
     let Bounds { start, end } = names::bounds(&names::space(number, names::ITEMS));
     let page = page(bucket, start.max(Name::copy_from_slice(from)), end, TURN_ITEMS).await;

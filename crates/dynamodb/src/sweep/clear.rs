@@ -21,7 +21,7 @@ pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &Tas
             return StepOutcome::More(name);
         }
         bytes += name.len() + record.len();
-        // The expiry record of a damaged item stays until it is due, and then finds no item.
+        // A damaged item's expiry record stays until it is due; the sweep then finds no item and deletes it.
         if !progress.ttl_attributes.is_empty() && name.starts_with(&items) {
             let item = bucket.decode(&StoredItem(record)).await.unwrap_or_default();
             ttl::forget(bucket, &progress.ttl_attributes, &name, &item);

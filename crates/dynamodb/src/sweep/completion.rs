@@ -1,8 +1,8 @@
-//! Ends a chore in a split pool. Each group that has done its share says so again and again, and the report that
-//! completes the slots ends the chore in all groups.
+//! Ends a background task in a split bucket. Each group that has done its part reports its slots again and again, and
+//! the report that covers the last missing slots ends the task in all groups.
 //!
 //! ```text
-//! pool | 'Y' | place 0 | number (2) | kind (1)      the chore's id and the ranges of slots that are done, as JSON
+//! SYSTEM | 'Y' | prefix 0 | number (2) | kind (1)      the task's id and the ranges of slots that are done, as JSON
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -28,7 +28,7 @@ pub(crate) struct CompletionReport {
 #[derive(Default, Serialize, Deserialize)]
 struct Completion {
     id: Option<u64>,
-    /// In order, and none touches another.
+    /// The ranges of slots that are done. They are sorted, and none touches another.
     done: Vec<SlotRange>,
 }
 
@@ -46,7 +46,7 @@ impl Completion {
 }
 
 impl Command for CompletionReport {
-    /// No client can ask for it.
+    /// Only the sweep sends this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }

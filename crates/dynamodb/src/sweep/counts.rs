@@ -1,5 +1,6 @@
-//! The sweep's work on counts. In a split pool it gathers each table's in the group's first slot. In a whole one it
-//! tells how large the tables are that have been written, so that the pool is split in time.
+//! The sweep's work on counts. In a split bucket it merges each table's records of counts into the one in the group's
+//! first slot. In an unsplit bucket it reports the size of the tables that have been written, so that the bucket is
+//! split in time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,14 +13,14 @@ use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
 use crate::storage::sweeping::{TURN_ITEMS, peek, table_of};
 
-/// More are left where they are.
+/// The most written records to remember between two turns. Further ones are ignored.
 const WRITTEN_MAX: usize = 1 << 16;
 
 #[derive(Default)]
 struct Written {
-    /// The records since the last turn.
+    /// The records of counts that were written since the last turn.
     records: BTreeMap<Name, Option<Bytes>>,
-    /// The bytes of each earlier one, and their sum modulo 2^64.
+    /// The bytes that each record counted when a turn last saw it. `sum` is their total, modulo 2^64.
     bytes: BTreeMap<Name, u64>,
     sum: u64,
 }
@@ -29,7 +30,8 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
     let records = &mut written.borrow_mut().records;
     let is_stray = record.is_some() && Slot::of(name).0 != bucket.tx.slots().first;
     if records.len() < WRITTEN_MAX && (is_stray || !is_split) {
-        // An adopted record may share the memory of a whole job.
+        // A split bucket keeps no slice of the write: one from a cross-group transaction could keep a whole job in
+        // memory.
         let record = record.filter(|_| !is_split).cloned();
         records.insert(
             if is_split {
@@ -42,7 +44,7 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
     }
 }
 
-/// True if more is due at once.
+/// Handles the records of counts that were written since the last turn. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket) -> bool {
     let written = bucket.tx.memo::<RefCell<Written>>();
     if !bucket.tx.is_split() {
@@ -73,12 +75,13 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
     true
 }
 
-/// A record that is locked will be written again, or can stay.
+/// Merges a record of counts into the one in the group's first slot. A locked record is skipped: it will either be
+/// written again, or can stay as it is.
 async fn gather(bucket: &Bucket, name: Name) -> Option<()> {
     let number = TableNumber::of(&name)?;
     let first = names::counts(number, Slot(bucket.tx.slots().first));
     (name != first && bucket.tx.may_clean(&name) && bucket.tx.may_clean(&first)).then_some(())?;
-    // The records of a dropped table are being deleted in the order of their names.
+    // A dropped table is skipped: its records are being deleted in name order, so a merged record could be left behind.
     table_of(bucket, number)
         .await
         .ok()?

@@ -1,5 +1,4 @@
-//! Deletes expired items. The leader remembers where each slot's first expiry record may be, so it reads only the
-//! slots in which something is due, and does not scan the same tombstones twice.
+//! Deletes expired items. It visits only the slots in which the [`ExpirySchedule`] says that something is due.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +19,7 @@ use crate::value::StoredItem;
 /// As at AWS, a date that is more than five years old is taken for a mistake, and the item stays.
 const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
 
-/// True if more is due at once.
+/// Deletes a bounded number of expired items. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket) -> bool {
     let (schedule, moment) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.moment());
     schedule.borrow_mut().recover(moment.time_ms);
@@ -73,7 +72,7 @@ impl Turn<'_> {
         self.records_left == 0 || self.bytes >= TURN_BYTES
     }
 
-    /// Works on one page, and answers where the slot goes on.
+    /// Handles one page of a slot's expiry records, and returns the position at which the slot continues.
     async fn expire_slot(&mut self, slot: Slot, ExpiryCursor { second, item }: ExpiryCursor) -> Option<ExpiryCursor> {
         let start = ttl::record_name(slot, second, &item);
         if !self.bucket.tx.may_clean(&start) {
@@ -87,7 +86,7 @@ impl Turn<'_> {
         let records_left = self.records_left;
         let mut next = page.next;
         for (name, _) in page.records {
-            let Expiry { second, item } = ttl::split(&name).unwrap_or_default();
+            let Expiry { second, item } = ttl::parse_record_name(&name).unwrap_or_default();
             if second > self.now || self.is_over() {
                 next = Some(name);
                 break;
@@ -103,14 +102,15 @@ impl Turn<'_> {
         // A page without work costs a read too.
         self.records_left = self.records_left.min(records_left - 1);
         let next = next?;
-        let Expiry { second, item } = ttl::split(&next)?;
-        // Names can be long, so only a slot that is in the middle of a second keeps one.
+        let Expiry { second, item } = ttl::parse_record_name(&next)?;
+        // Item names can be long, so the position keeps one only if its second is due and may be partly done.
         let item = if second <= self.now { item } else { &[] };
         let item = Name::copy_from_slice(item);
         Some(ExpiryCursor { second, item })
     }
 
-    /// Deletes the item, if it does expire in this second. An error means damage, and has changed nothing.
+    /// Deletes the item if it still expires in this second. An error means that a record is damaged, and nothing has
+    /// changed.
     async fn expire(&mut self, second: u64, name: &Name) -> Result<()> {
         let Some(number) = TableNumber::of(name).filter(|_| self.now - second <= AGE_SECONDS_MAX) else {
             return Ok(());
@@ -138,7 +138,8 @@ impl Turn<'_> {
         }
         let mut found = table_of(self.bucket, number).await;
         found = found.map(|table| table.filter(|table| table.number == number));
-        // A deletion gets the counts, which would abort the piece for each item if they are damaged.
+        // Deleting an item reads the counts. If they are damaged, that would abort the sweep for each item, so they are
+        // checked first.
         if let Ok(Some(table)) = &found {
             found = counts_of(self.bucket, table).await.and(found);
         }

@@ -1,9 +1,10 @@
-//! The pool's background work: expired items, chores, old retry records, the queues of global indexes, and counts. Each
-//! piece gives each of them a bounded turn, and reads nothing while nothing is due. In a split pool each group does its
-//! own, and leaves locked slots alone.
+//! The sweep does the background work of the tables' bucket: it deletes expired items and stored replies, runs
+//! background tasks, delivers queued index entries, and merges counts. The leader runs it in *pieces* between jobs.
+//! Each piece gives each kind of work a bounded *turn*, and reads nothing while nothing is due. In a split bucket each
+//! group sweeps its own slots, and skips locked ones.
 //!
-//! An abort may end a piece at any read. So work is settled before memory counts it as done, and whatever was being
-//! worked on is put off for a while: what aborts every time must not hold up the rest.
+//! An abort may end a piece at any read. So work is made permanent with `Tx::settle` before it counts as done in
+//! memory. Aborted work is postponed for a while, so that what aborts every time does not hold up the rest.
 
 mod backfill;
 mod clear;
@@ -31,18 +32,19 @@ use crate::ttl::{self, schedule};
 const TURNS: u8 = 5;
 
 commands! {
-    /// What the sweep of one group can't do alone.
+    /// The jobs that a group's sweep submits for work that involves other groups.
     Request {
         Deliver(queues::Delivery),
         Report(completion::CompletionReport),
     }
 }
 
-/// Who goes first. It changes with each piece, since an abort takes the turns of those that follow.
+/// Which kind of work has the first turn. It rotates with each piece, since an abort cancels the turns that follow.
 #[derive(Default)]
 struct First(Cell<u8>);
 
-/// True if more is due at once.
+/// Runs one piece of the sweep, and hands jobs that involve other groups to `submit`. Returns true if more is due at
+/// once.
 pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool {
     let memo = bucket.tx.memo::<First>();
     let first = memo.0.replace((memo.0.get() + 1) % TURNS);
@@ -60,8 +62,9 @@ pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool
     is_more
 }
 
-/// See [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep of its own expiries, chores and
-/// replies.
+/// Implements [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep directly of the expiry
+/// records, tasks and replies that it writes, so those matter here only if they come from a cross-group transaction or
+/// a split.
 pub(crate) fn on_writes(bucket: &Bucket, writes: &[Write], are_adopted: bool) -> bool {
     let mut is_due = false;
     for (name, record) in writes {
@@ -79,7 +82,7 @@ pub(crate) fn on_writes(bucket: &Bucket, writes: &[Write], are_adopted: bool) ->
             (names::EXPIRIES, Some(_)) => schedule::on_record(
                 bucket,
                 Slot::of(name),
-                ttl::split(name).map_or(0, |expiry| expiry.second),
+                ttl::parse_record_name(name).map_or(0, |expiry| expiry.second),
             ),
             (names::TASKS, Some(_)) => tasks::on_record(bucket, name),
             (names::REPLIES, Some(_)) => idempotency::records::on_record(bucket),

@@ -1,6 +1,7 @@
-//! The chore that follows a rescue of a split pool. The groups agree on the schemas again, but a group's other records
-//! may be older than those, and than the records of other groups. So each goes through all of its own. It deletes what
-//! has no owner, gives items their expiry records and global entries, and has its entries checked against their items.
+//! The background task that follows a rescue of a split bucket. The groups agree on the schemas again, but a group's
+//! other records may be older than those, and than the records of other groups. So each group goes through all its
+//! records. It deletes those that have no owner, gives items their expiry records and global index entries, and has its
+//! entries checked against their items.
 
 use torc_txn::feed::Topic;
 use torc_txn::names::STAMP;
@@ -69,7 +70,8 @@ async fn of_number(bucket: &Bucket, number: TableNumber, from: &Name, skips_dama
     }
 }
 
-/// A table serves without its owner record, which damage may have taken. A damaged schema may use any number.
+/// True if some schema may use the number. A table still works without its owner record, which damage may have taken,
+/// and a damaged schema may use any number.
 async fn may_be_used(bucket: &Bucket, number: TableNumber) -> bool {
     let Bounds { start, end } = names::bounds(&names::space(SYSTEM, names::SCHEMAS));
     let mut schemas = Walk::new(start, end, 100);

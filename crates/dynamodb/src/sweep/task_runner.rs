@@ -1,5 +1,5 @@
-//! Gives the background tasks their turns: it picks the next task that is due, does one page of its work, and stores its
-//! cursor. A new leader first searches for the tasks that earlier leaders have left.
+//! Gives the background tasks their turns. A turn picks the next task that is due, does one page of its work, and
+//! stores its cursor. A new leader first searches for the tasks that earlier leaders have left.
 
 use std::cell::RefCell;
 
@@ -17,7 +17,7 @@ use crate::sweep::{backfill, clear, repair};
 /// The longest pause between two reports of a group, in milliseconds.
 const REPORT_MS_MAX: u64 = 10_000;
 
-/// True if more is due at once.
+/// Works on the next task that is due. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> bool {
     let (schedule, moment) = (bucket.tx.memo::<RefCell<TaskSchedule>>(), bucket.tx.moment());
     let is_searching = search(bucket, &schedule).await;
@@ -57,7 +57,7 @@ pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> 
     is_searching || schedule.next(&moment).is_some()
 }
 
-/// Reads a page of the chores that earlier leaders have left; true if there are more.
+/// Reads a page of the tasks that earlier leaders have left; true if there are more.
 async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
     let (now_ms, from) = (bucket.tx.moment().time_ms, schedule.borrow().search_from.clone());
     if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
@@ -89,7 +89,7 @@ async fn work(
     };
     let (is_split, progress) = (bucket.tx.is_split(), serde_json::from_slice::<TaskProgress>(&record));
     let progress = match progress {
-        // Other groups know it by its id.
+        // The task can't begin again: other groups know it by its id, which the damaged record has lost.
         Err(_) if is_split => return StepOutcome::Damaged(None),
         progress => progress.unwrap_or_default(),
     };
@@ -123,7 +123,7 @@ async fn work(
     outcome
 }
 
-/// A group is done once its backfill's entries have been delivered too.
+/// Reports that this group has done its part. A backfill is done only once its queued entries have been delivered too.
 fn report(bucket: &Bucket, task: BackgroundTask, id: Option<u64>, submit: impl Fn(CompletionReport)) -> StepOutcome {
     if task.kind == TaskKind::Index
         && queues::of_backfill(bucket, task.number) != Some(0)

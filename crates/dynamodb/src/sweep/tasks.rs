@@ -1,9 +1,9 @@
-//! Chores: long work on the records of one table or global index, or of the pool. Each has a record with its cursor,
-//! which changes together with the work, so any leader goes on where the last one stopped. They take turns, a page
-//! each. In a split pool every group has the record, with a cursor of its own.
+//! Background tasks: long work on the records of one table or global index, or of the whole bucket. Each task has a
+//! record with its cursor, which changes atomically with the work, so any leader continues where the last one stopped.
+//! In a split bucket every group has the record, with a cursor of its own.
 //!
 //! ```text
-//! pool | 'W' | place 0 | number (2) | kind (1)      JSON
+//! SYSTEM | 'W' | prefix 0 | number (2) | kind (1)      JSON
 //! ```
 
 use std::cell::RefCell;
@@ -22,19 +22,19 @@ use crate::storage::names::{self, Bounds, HashPrefix, TableNumber};
 use crate::storage::schema::{Scope, Table};
 use crate::storage::sweeping::{page, table_of};
 
-/// With more groups, even an empty table gets a backfill.
+/// The most groups to check for whether a table is empty. With more groups, even an empty table gets a backfill.
 const GROUPS_LOOKED_AT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
 pub(super) enum TaskKind {
-    /// Deletes all records of a number.
+    /// Deletes all records of a dropped table or global index.
     Clear = b'C',
     /// Gives a table's items their entries in a global index.
     Index = b'I',
     /// Gives a table's items the expiry records that its schema calls for, and no others.
     Expiries = b'X',
-    /// Of the pool, after a rescue: brings all records in line with the schemas, and the indexes with their tables.
+    /// After a rescue, brings all records of the bucket in line with the schemas, and the indexes with their tables.
     Repair = b'R',
 }
 
@@ -44,18 +44,18 @@ pub(super) struct BackgroundTask {
     pub kind: TaskKind,
 }
 
-/// A chore whose record is damaged begins again.
+/// The record of a background task. If it is damaged, the task begins again, unless the bucket is split.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct TaskProgress {
-    /// All names below this are done.
+    /// The cursor: all records with lower names are done.
     pub from: Vec<u8>,
-    /// Of a dropped table: the attributes by which its items may have expiry records.
+    /// For a dropped table, the attributes for which its items may have expiry records.
     pub ttl_attributes: Vec<String>,
-    /// In a split pool: tells it from an earlier chore of its name.
+    /// In a split bucket, an id that tells this task from an earlier one of the same name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// In a split pool: this group has been through its records.
+    /// In a split bucket, true once this group has done all its records.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_through: bool,
 }
@@ -63,22 +63,24 @@ pub(super) struct TaskProgress {
 /// How a page of work has ended.
 pub(super) enum StepOutcome {
     Done,
-    /// It goes on from this name.
+    /// The task continues at this name.
     More(Name),
-    /// It waits for the repair of the record of this name, or without one, of the table's own records.
+    /// The task waits for the repair of the record of this name. Without a name, the damage is in the table's metadata
+    /// or in the task's own record.
     Damaged(Option<Name>),
-    /// It waits for a lock or a delivery.
+    /// The task waits for a lock, or for the delivery of queued index entries.
     Waits,
-    /// It has told the first group that this one is done.
+    /// This group has reported to the first group that its part is done.
     Reported,
 }
 
-/// What a leader knows of the chores. It may know of one that was taken back, which costs a read.
+/// The background tasks that the leader knows of, and when each is due. It may list a task whose creation was rolled
+/// back, which only costs a read.
 #[derive(Default)]
 pub(super) struct TaskSchedule {
     pub tasks: BTreeMap<BackgroundTask, Delay>,
     pub last: Option<BackgroundTask>,
-    /// Where a new leader's search for chores goes on; empty at first.
+    /// The name at which a new leader's search for tasks continues; empty at first.
     pub search_from: Name,
     pub is_complete: bool,
     pub search_due_ms: u64,
@@ -144,7 +146,8 @@ impl BackgroundTask {
         }
     }
 
-    /// The last step, once all records have been seen to. An error means damage.
+    /// Finishes the task once all records are done: it updates the schema or frees the number, and deletes the task. An
+    /// error means that a record is damaged.
     pub(super) async fn end(self, bucket: &Bucket) -> Result<()> {
         let Self { number, kind } = self;
         if kind == TaskKind::Clear {
@@ -173,7 +176,8 @@ impl BackgroundTask {
 }
 
 impl TaskSchedule {
-    /// The first that is due after the last one. Backfills add data, so they wait while the disk is full.
+    /// The next task that is due, in round-robin order. All but deletions add data, so they wait while the disk is
+    /// full.
     pub(super) fn next(&self, moment: &Moment) -> Option<(BackgroundTask, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut in_turn = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
@@ -183,14 +187,15 @@ impl TaskSchedule {
     }
 }
 
-/// A job has begun a chore.
+/// Notes that a job has begun the task with this record name.
 pub(super) fn on_record(bucket: &Bucket, name: &[u8]) {
     let schedule = bucket.tx.memo::<RefCell<TaskSchedule>>();
     (schedule.borrow_mut().tasks).extend(BackgroundTask::of(name).map(|task| (task, Delay::default())));
 }
 
-/// See [`Language::on_rescue`](torc_txn::Language::on_rescue). Every chore begins again, under an id that no report has
-/// had: its cursor is one group's, and a group that has reported may have lost its work.
+/// Implements [`Language::on_rescue`](torc_txn::Language::on_rescue): adds the repair task, and restarts every task
+/// under an id that no report has had. A task's cursor is valid for only one group, and a group that has reported may
+/// have lost its work.
 pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
     shared.insert(BackgroundTask::REPAIR.name(), Bytes::new());
     let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::TASKS));
@@ -208,12 +213,13 @@ pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
     }
 }
 
-/// Reconciling may take a schema from one group, and the chore that clears its table from another. The schema wins.
+/// True if a table uses the number. After a rescue, reconciling may take a schema from one group, and the task that
+/// clears its table from another; the schema then wins.
 pub(super) async fn is_live(bucket: &Bucket, number: TableNumber) -> bool {
     matches!(table_of(bucket, number).await, Ok(Some(table)) if table.uses(number))
 }
 
-/// True from when a number is given up until it is free.
+/// True from when a number is dropped until it is free.
 pub(crate) async fn is_clearing(bucket: &Bucket, number: TableNumber) -> bool {
     bucket
         .tx
@@ -222,7 +228,7 @@ pub(crate) async fn is_clearing(bucket: &Bucket, number: TableNumber) -> bool {
         .is_some()
 }
 
-/// For a dropped table or index, in place of its other chores.
+/// Begins deleting the records of a dropped table or index, and cancels its other tasks.
 pub(crate) fn clear(bucket: &Bucket, number: TableNumber, ttl_attributes: Vec<String>) {
     BackgroundTask::new(number, TaskKind::Index).delete(bucket);
     BackgroundTask::new(number, TaskKind::Expiries).delete(bucket);
@@ -235,7 +241,7 @@ pub(crate) fn clear(bucket: &Bucket, number: TableNumber, ttl_attributes: Vec<St
     );
 }
 
-/// For a new global index. False if there is nothing to backfill.
+/// Begins the backfill of a new global index. Returns false if the table is empty and needs none.
 pub(crate) async fn backfill_index(bucket: &Bucket, table: &Table, index: TableNumber) -> bool {
     let is_needed = !is_empty(bucket, table).await;
     if is_needed {
@@ -244,7 +250,7 @@ pub(crate) async fn backfill_index(bucket: &Bucket, table: &Table, index: TableN
     is_needed
 }
 
-/// For a table whose TTL attribute has just changed. The caller stores the schema.
+/// Begins updating the expiry records of a table whose TTL attribute has just changed. The caller stores the schema.
 pub(crate) async fn backfill_expiries(bucket: &Bucket, table: &mut Table) {
     if is_empty(bucket, table).await {
         table.former_ttls.clear();
@@ -253,7 +259,8 @@ pub(crate) async fn backfill_expiries(bucket: &Bucket, table: &mut Table) {
     }
 }
 
-/// True if it is certain after a short look. The count comes first, since a damaged item would fail the request.
+/// True if a short check proves that the table is empty. The count is checked first, since reading a damaged item would
+/// fail the request.
 async fn is_empty(bucket: &Bucket, table: &Table) -> bool {
     if bucket.work() > PAGE_WORK_MAX
         || bucket
@@ -267,7 +274,7 @@ async fn is_empty(bucket: &Bucket, table: &Table) -> bool {
     }
     let Bounds { start, end } = names::bounds(&table.space(None));
     let mut rest = Some(start);
-    // A page ends with its group.
+    // A scan stops at the end of its group, so each group takes one.
     for _ in 0..if bucket.tx.is_split() { GROUPS_LOOKED_AT } else { 1 } {
         let Some(start) = rest else { break };
         let page = page(bucket, start, end.clone(), 1).await;

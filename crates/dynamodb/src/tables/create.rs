@@ -1,4 +1,4 @@
-//! CreateTable. The table and its indexes can be used as soon as it is answered.
+//! CreateTable. The table and its indexes can be used as soon as the request is answered.
 
 use std::collections::BTreeSet;
 

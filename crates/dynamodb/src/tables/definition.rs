@@ -18,7 +18,7 @@ use crate::value::Scalar;
 /// `AttributeDefinitions`, in the order of the request.
 pub(super) struct Definitions(pub Vec<KeyAttribute>);
 
-/// An index that has no scope yet.
+/// An index as a request defines it, before it gets its position or number.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct NewIndex {
     pub name: String,
@@ -49,7 +49,8 @@ impl Definitions {
         repeated(self.names()).map_or(Ok(()), |name| Err(messages::defined_twice(name)))
     }
 
-    /// The `KeySchema` of a table or an index, which may have so many attributes in each half.
+    /// Reads the `KeySchema` of a table or an index. Its partition key and its sort key may each have `half_max`
+    /// attributes.
     pub(super) fn keys(&self, owner: &Json<'_>, half_max: usize) -> Result<Keys> {
         let elements = owner.list("KeySchema").unwrap_or_default();
         let is_hash = |element: &&Json<'_>| element.text("KeyType") == Some("HASH");
@@ -80,7 +81,8 @@ impl Definitions {
         }
     }
 
-    /// AWS counts before it looks at names, for a table and for an index that is added later.
+    /// Checks that there are as many definitions as keys. For a table, and for an index that is added later, AWS checks
+    /// this before the names.
     pub(super) fn check_enough_for(&self, owner: &Json<'_>) -> Result<()> {
         let is_enough = owner.list("KeySchema").unwrap_or_default().len() <= self.0.len();
         is_enough
@@ -92,7 +94,8 @@ impl Definitions {
 impl NewIndex {
     pub(super) fn global(index: &Json<'_>, definitions: &Definitions) -> Result<Self> {
         let mut index = Self::with_keys(index, definitions.keys(index, KEY_ATTRIBUTES_MAX)?)?;
-        // As at AWS. A local index keeps its order, since Terraform replaces the table if that differs.
+        // A global index sorts its projected attributes, as at AWS. A local index keeps their order, since Terraform
+        // replaces the table if that differs.
         if let Projected::Include(names) = &mut index.projected {
             names.sort_unstable();
         }
@@ -160,7 +163,8 @@ pub(super) fn is_attribute_name(name: &str) -> bool {
     (1..=KEY_NAME_CHARS_MAX).contains(&name.chars().count())
 }
 
-/// What every stored schema keeps, and operations on items rely on. Only a faulty peer's job is malformed.
+/// Checks the invariants of a stored schema, on which operations on items rely. Only a faulty peer's job gets the error
+/// `malformed`.
 pub(super) fn check_schema(table: &Table) -> Result<()> {
     let fits = |keys: &Keys, half_max: usize| {
         (1..=half_max).contains(&keys.partition.len())

@@ -1,4 +1,4 @@
-//! DeleteTable. The name is free as soon as it is answered; the sweep deletes the records.
+//! DeleteTable. The table's name is free as soon as the request is answered; a background task deletes the records.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -67,8 +67,8 @@ pub(super) async fn remove(bucket: &Bucket, table: &mut Table) -> Result<()> {
 #[derive(Default)]
 struct Unread(RefCell<BTreeSet<TableNumber>>);
 
-/// `None` if the table's records are damaged, which must not keep it from being deleted. A record that the store can't
-/// read aborts the job, so the next try does without.
+/// The description of a deleted table. `None` if its records are damaged, which must not keep it from being deleted. A
+/// record that the store can't read aborts the job, so the next try skips these reads.
 async fn describe(bucket: &Bucket, table: &Table) -> Option<Reply> {
     let unread = bucket.tx.memo::<Unread>();
     if unread.0.borrow_mut().remove(&table.number) {

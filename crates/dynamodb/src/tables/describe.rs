@@ -1,4 +1,5 @@
-//! The operations that show something of one table, and the description that others answer with.
+//! The operations that describe one aspect of a table, such as DescribeTable, DescribeTimeToLive and
+//! ListTagsOfResource.
 
 use serde::{Deserialize, Serialize};
 
@@ -74,7 +75,7 @@ impl Command for Describe {
         need(Access::Describe, &self.table)
     }
 
-    /// Tools describe a table to learn whether their change of it is complete.
+    /// The read is consistent, because tools describe a table to learn whether their change of it is complete.
     fn mode(&self) -> Mode {
         Mode::ConsistentRead
     }

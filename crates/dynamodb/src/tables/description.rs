@@ -8,7 +8,6 @@ use crate::tables::settings::Settings;
 use crate::validation::arn;
 use crate::value::Scalar;
 
-/// The API's `TableDescription`.
 pub(super) struct Description<'a> {
     table: &'a Table,
     settings: &'a Settings,

@@ -16,13 +16,13 @@ use crate::storage::bucket::Bucket;
 use crate::storage::names;
 
 const PAGE_TABLES_MAX: usize = 100;
-/// What the names of tables begin with where they are shown as buckets.
+/// The prefix of a table's name where it is shown as a bucket.
 const BUCKET_PREFIX: &str = "ddb.";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ListTables {
     visible: Option<Vec<TableNames>>,
-    /// Empty for the first page.
+    /// The table after which the page begins; empty for the first page.
     after: String,
     limit: u8,
 }
@@ -108,7 +108,8 @@ impl Command for Inventory {
         let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
         while let Some((name, record)) = listing.next(bucket).await? {
             let table = bucket.decode_schema(&name, &record)?;
-            // A split pool has to ask every group for each table.
+            // Counts are omitted once the job has used up its work, since a split bucket has to ask every group for
+            // each table.
             let counts = if bucket.check_work().is_ok() {
                 Some(bucket.counts(&table).await)
             } else {

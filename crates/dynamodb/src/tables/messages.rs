@@ -288,7 +288,7 @@ pub(crate) fn throughput_unchanged(index: Option<&str>, [read, write]: [i64; 2])
     ))
 }
 
-/// AWS words it in four ways.
+/// AWS words this error in four ways: for a table or an index, and for a new or an existing one.
 pub(crate) fn maximum_when_provisioned(index: Option<&str>, side: &str, is_new: bool) -> Error {
     let (colon, rule) = match is_new {
         true => (":", "table BillingMode is PROVISIONED."),

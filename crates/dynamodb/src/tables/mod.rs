@@ -1,5 +1,5 @@
-//! Operations on tables. Each is one job, and is complete when it is answered; what takes longer, such as a backfill,
-//! it leaves to the sweep as a chore.
+//! Operations on tables. Each is one job, and is complete when it is answered. Work that takes longer, such as a
+//! backfill, is left to the sweep as a background task.
 
 mod create;
 mod definition;

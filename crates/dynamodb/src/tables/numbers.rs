@@ -1,5 +1,5 @@
-//! The numbers of tables and global indexes. A number is taken while it has an *owner* record, which holds the name of
-//! its table. The sweep deletes that last, so a new table never finds the records of an old one.
+//! Allocates the numbers of tables and global indexes. A number is taken while it has an *owner* record, which holds
+//! the name of its table. The sweep deletes that record last, so a new table never finds the records of an old one.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -18,14 +18,15 @@ use crate::tables::messages;
 const FIRST: u16 = TableNumber::OF_TABLES.start;
 const END: u16 = TableNumber::OF_TABLES.end;
 
-/// It is stored as JSON.
+/// The state of the allocator, which is stored as JSON.
 #[derive(Serialize, Deserialize)]
 struct Allocator {
-    /// Tables and global indexes, without the dropped ones.
+    /// How many tables and global indexes exist, not counting dropped ones.
     live: usize,
-    /// Numbers are given out in turn, so that a new table seldom scans the tombstones of an old one.
+    /// The number to try next. Numbers are allocated round-robin, so that a new table seldom scans the tombstones of an
+    /// old one.
     next: u16,
-    /// Drawn for the first table. The salts of all tables derive from it.
+    /// A random value, drawn when the first table is created. The salts of all tables derive from it.
     salt: u64,
 }
 
@@ -47,7 +48,7 @@ impl Allocator {
     }
 }
 
-/// A number for this table or one of its global indexes.
+/// Allocates a number for this table or for one of its global indexes.
 pub(super) async fn take(bucket: &Bucket, table: &str) -> Result<TableNumber> {
     let Allocator { live, next, salt } = Allocator::read(bucket).await?;
     if live >= TABLES_MAX {
@@ -65,7 +66,7 @@ pub(super) async fn take(bucket: &Bucket, table: &str) -> Result<TableNumber> {
     Ok(number)
 }
 
-/// For a table that has taken its number.
+/// The salt of a new table. Call this after [`take`], which stores the bucket's salt.
 pub(super) async fn salt(bucket: &Bucket, table: &str) -> Result<u64> {
     let hash = fingerprint(&[&Allocator::read(bucket).await?.salt.to_be_bytes(), table.as_bytes()]);
     Ok(u128::from_be_bytes(hash) as u64)
@@ -82,7 +83,8 @@ async fn first_free(bucket: &Bucket, from: u16) -> Option<TableNumber> {
     None
 }
 
-/// Leaves the number's records to the sweep, with the expiry records that its items have for these attributes.
+/// Marks a number as dropped. A background task then deletes its records, and the expiry records that its items have
+/// for these attributes.
 pub(super) async fn mark_dropped(bucket: &Bucket, number: TableNumber, ttl_attributes: Vec<String>) -> Result<()> {
     let mut allocator = Allocator::read(bucket).await?;
     allocator.live = allocator.live.saturating_sub(1);
@@ -91,7 +93,7 @@ pub(super) async fn mark_dropped(bucket: &Bucket, number: TableNumber, ttl_attri
     Ok(())
 }
 
-/// True if the number is taken, but neither by a table that requests find, nor given up.
+/// True if a restore has staged the number: it is taken, but neither used by a visible table nor dropped.
 pub(super) async fn is_staged(bucket: &Bucket, number: TableNumber) -> Result<bool> {
     let Some(owner) = bucket.tx.get(&names::owner(number)).await else {
         return Ok(false);

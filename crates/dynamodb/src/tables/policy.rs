@@ -15,7 +15,7 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    /// A revision is the time of the change, as at AWS, and above the one before.
+    /// The new revision is the time of the change, as at AWS, but always above the previous revision.
     pub(super) fn new(text: &str, before: Option<&Self>, now_ms: u64) -> Self {
         let revision = before.map_or(0, |before| before.revision + 1).max(now_ms);
         let text = text.into();

@@ -19,7 +19,8 @@ pub(super) fn describe_backups(recovery: Option<Recovery>, now_ms: u64) -> Reply
             .with("EarliestRestorableDateTime", date(recovery.since_ms))
             .with("LatestRestorableDateTime", date(now_ms))
     });
-    // AWS says this of every table. Only the status of recovery tells whether anything can be restored.
+    // AWS reports continuous backups as enabled for every table. Only the status of point-in-time recovery tells
+    // whether anything can be restored.
     let backups = Reply::new().with("ContinuousBackupsStatus", "ENABLED");
     let backups = backups.with("PointInTimeRecoveryDescription", recovery);
     Reply::new().with("ContinuousBackupsDescription", backups)

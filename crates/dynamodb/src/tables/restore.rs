@@ -1,10 +1,10 @@
-//! Restores tables from a copy of another pool's records. Each table is *staged* under new numbers, where no request
-//! finds it, and its records are loaded as they are: its salt and its first number come along. One job then
-//! installs all schemas.
+//! Restores tables from a copy of the records of another tables' bucket. Each table is *staged* under new numbers,
+//! where no request finds it. Its records are loaded unchanged but for those numbers, since the table keeps its salt
+//! and its first number. One job then installs all schemas.
 //!
 //! ```text
-//! pool | 'R' | place 0                        the restore's number and stage, as JSON
-//! pool | 'R' | place 0 | former number (2)    the new number, and for a table its new schema, as JSON
+//! SYSTEM | 'R' | prefix 0                        the restore's number and stage, as JSON
+//! SYSTEM | 'R' | prefix 0 | former number (2)    the new number, and for a table its new schema, as JSON
 //! ```
 
 use std::collections::BTreeMap;
@@ -33,21 +33,22 @@ use crate::tables::definition::check_schema;
 use crate::tables::settings::Settings;
 use crate::tables::{delete, messages, numbers};
 
-/// The schemas among a pool's records, by the names of their tables.
+/// The schemas among the records of a tables' bucket, by table name.
 #[derive(Clone, Debug, Default)]
 pub struct Schemas(pub BTreeMap<String, Bytes>);
 
-/// One step of the restore with this number. Numbers rise, and a step of an earlier restore is refused.
+/// One step of the restore with this number. Each restore has a higher number than the last, and a step of an earlier
+/// restore is refused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Restore {
     pub number: u64,
     pub step: RestoreStep,
 }
 
-/// Each may be repeated.
+/// What a step of a restore does. Every step is idempotent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum RestoreStep {
-    /// Stages the table of this schema under a name.
+    /// Stages the table that this schema describes, under the given name.
     Stage {
         schema: Vec<u8>,
         name: String,
@@ -59,14 +60,14 @@ pub enum RestoreStep {
         writes: Vec<u8>,
     },
     Install,
-    /// Gives up what is staged and not installed.
+    /// Drops the tables that are staged and not installed.
     Discard,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct RestoreProgress {
     number: u64,
-    /// `u64::MAX` once it is installed or discarded.
+    /// The stage of the last load, or `u64::MAX` once the restore is installed or discarded.
     stage: u64,
 }
 
@@ -91,12 +92,12 @@ impl Schemas {
         };
     }
 
-    /// True if no schema has this name, or a higher one.
+    /// True if all schemas sort before this record name, so that a reader in name order has seen them all.
     pub fn end_before(name: &[u8]) -> bool {
         TableNumber::of(name).is_some()
     }
 
-    /// What the names of a table's records begin with; `None` if there is no such table.
+    /// The prefixes of the records of a table and its global indexes; `None` if there is no such table.
     pub fn prefixes(&self, table: &str) -> Option<Vec<[u8; 2]>> {
         let table: Table = serde_json::from_slice(self.0.get(table)?).ok()?;
         let numbers = table.global_indexes().map(|(number, _)| number).chain([table.number]);
@@ -105,7 +106,7 @@ impl Schemas {
 }
 
 impl Command for Restore {
-    /// No client can ask for it.
+    /// No DynamoDB request compiles to this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -187,7 +188,7 @@ async fn stage(bucket: &Bucket, schema: &[u8], name: &str, replaces: bool) -> Re
     Ok(())
 }
 
-/// The table that has the name, if it may be replaced.
+/// The existing table of this name, if there is one. Fails if it must not be replaced.
 async fn replaced(bucket: &Bucket, name: &str, replaces: bool) -> Result<Option<Table>> {
     match bucket.find(name).await? {
         Some(_) if !replaces => Err(messages::table_exists(name)),
@@ -219,7 +220,8 @@ async fn load(bucket: &Bucket, writes: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// The counts of an index that the table no longer has are left out.
+/// Rewrites a record of counts for the new numbers of the global indexes. The counts of an index that the table no
+/// longer has are left out.
 fn renumbered(record: &[u8], indexes: &[(TableNumber, TableNumber)]) -> Counts {
     let new = |(scope, count)| match scope {
         Some(Scope::Global(former)) => Some((Some(Scope::Global(indexes.iter().find(|it| it.0 == former)?.1)), count)),
@@ -242,7 +244,8 @@ async fn install(bucket: &Bucket) -> Result<()> {
         if let Some(mut old) = replaced(bucket, &table.name, staged.replaces).await? {
             delete::remove(bucket, &mut old).await?;
         }
-        // Chores and expiry records belong to the pool, and have not come along.
+        // Background tasks and expiry records are system records, which the restore has not copied, so they are created
+        // anew.
         for at in 0..table.indexes.len() {
             if let (Scope::Global(number), true) = (table.indexes[at].scope, table.indexes[at].is_backfilling) {
                 table.indexes[at].is_backfilling = tasks::backfill_index(bucket, &table, number).await;

@@ -22,24 +22,24 @@ use crate::validation::arn;
 /// Enough for the longest tags and policy, however JSON escapes them.
 const RECORD_BYTES_MAX: usize = 256 << 10;
 
-/// It is stored as JSON, so that later releases can add fields.
+/// A table's settings. They are stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Settings {
-    /// Of the request that created the table.
+    /// The region of the request that created the table.
     pub region: String,
     pub id: String,
     pub created_ms: u64,
     pub billing: Billing,
-    /// When it last became a table on demand.
+    /// When the table last switched to on-demand billing.
     pub on_demand_since_ms: Option<u64>,
     pub throughput: Throughput,
-    /// Of each global index.
+    /// The throughput of each global index, by its name.
     pub index_throughputs: BTreeMap<String, Throughput>,
     pub class: Option<String>,
     pub class_changed_ms: Option<u64>,
     pub tags: Tags,
-    /// The ARN of the key that encryption was asked for with.
+    /// The ARN of the KMS key, if encryption was asked for.
     pub encryption_key: Option<String>,
     pub recovery: Option<Recovery>,
     pub policy: Option<Policy>,
@@ -61,11 +61,11 @@ impl Settings {
     }
 }
 
-/// What CreateTable and UpdateTable set alike; `None` leaves a setting as it is.
+/// The options that CreateTable and UpdateTable share. `None` leaves a setting as it is.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Options {
     pub class: Option<String>,
-    /// It belongs to the schema.
+    /// Deletion protection, which is stored in the schema and not in the settings.
     pub is_protected: Option<bool>,
     encryption: Option<Encryption>,
 }
@@ -78,7 +78,7 @@ enum Encryption {
 }
 
 impl Options {
-    /// Also refuses what Torc does not have.
+    /// Reads the options, and refuses features that Torc does not have.
     pub(super) fn of(request: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
         refuse_missing_features(request)?;
         let encryption = request.get("SSESpecification");

@@ -1,4 +1,4 @@
-//! Operations that have no effect here, and that tools call all the same.
+//! Fixed answers to operations that mean nothing for Torc, and that tools call all the same.
 
 use crate::protocol::caller::Caller;
 use crate::protocol::reply::Reply;

@@ -1,4 +1,4 @@
-//! The tags of a table. A request changes all that it names, or none.
+//! The tags of a table, and their limits.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::tables::messages;
 
-/// Keys and values, in the order in which the keys came.
+/// Keys and values, in the order in which the keys were added.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Tags(pub Vec<(String, String)>);
 

@@ -41,7 +41,7 @@ pub(super) fn need(access: Access, table: &str) -> Vec<Need> {
     vec![Need { access, table }]
 }
 
-/// A copy of the schema, to change.
+/// A copy of a table's schema, for the caller to change.
 pub(super) async fn existing(bucket: &Bucket, name: &str) -> Result<Table> {
     let table = bucket.find(name).await?.ok_or_else(|| messages::no_table(name))?;
     Ok(Table::clone(&table))

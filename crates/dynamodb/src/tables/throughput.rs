@@ -1,5 +1,5 @@
-//! The billing mode and the throughputs of a table or a global index. They are checked, stored and shown as at AWS, and
-//! limit nothing. Each pair is for reads and for writes.
+//! The billing mode and the throughputs of a table or a global index. They are checked, stored and shown as at AWS, but
+//! limit nothing. Each array of two holds the value for reads and then that for writes.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +10,9 @@ use crate::tables::messages;
 
 const SIDES: [&str; 2] = ["Read", "Write"];
 const UNITS_MAX: i64 = 1_000_000_000_000;
-/// The warm throughput that a table on demand begins with.
+/// The warm throughput that an on-demand table begins with.
 const WARM_ON_DEMAND: [i64; 2] = [12_000, 4_000];
-/// An update to this maximum lifts it.
+/// Setting a maximum to this value removes the limit.
 const UNLIMITED: i64 = -1;
 const DAY_MS: u64 = 86_400_000;
 
@@ -39,7 +39,7 @@ impl Billing {
     }
 }
 
-/// What a request asks for.
+/// The throughputs that a request asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct RequestedThroughput {
     pub provisioned: Option<[i64; 2]>,
@@ -70,26 +70,27 @@ impl RequestedThroughput {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Throughput {
-    /// `None` on demand.
+    /// The provisioned units; `None` with on-demand billing.
     pub provisioned: Option<[i64; 2]>,
     maximum: [Option<i64>; 2],
-    /// The most that was ever provisioned or asked for.
+    /// The warm throughput: the most that was ever provisioned or asked for.
     warm: [i64; 2],
     increased_ms: Option<u64>,
     decreased_ms: Option<u64>,
-    /// On the day of the last one.
+    /// The number of decreases on the day of the last one.
     decreases: u64,
 }
 
 impl Throughput {
-    /// Of a new table or index.
+    /// The throughput of a new table or index.
     pub(super) fn new(asked: &RequestedThroughput, billing: Billing, index: Option<&str>) -> Result<Self> {
         let mut throughput = Self::default();
         throughput.change(asked, billing, index, 0)?;
         Ok(throughput)
     }
 
-    /// `billing` is the mode from now on. The caller has checked that units are provisioned in that mode alone.
+    /// Applies a requested change. `billing` is the mode from now on. The caller has checked that units are provisioned
+    /// only in provisioned mode.
     pub(super) fn change(
         &mut self,
         asked: &RequestedThroughput,
@@ -155,7 +156,8 @@ impl Throughput {
         if is_today { self.decreases } else { 0 }
     }
 
-    /// Its members of a description. Terraform waits until the warm throughput's status is `ACTIVE`.
+    /// The members that show the throughput in a description. Terraform waits until the warm throughput's status is
+    /// `ACTIVE`.
     pub(super) fn describe(&self, warm_status: &str, now_ms: u64) -> Reply {
         let [read, write] = self.provisioned.unwrap_or_default();
         let provisioned = Reply::new()

@@ -1,4 +1,5 @@
-//! UpdateTimeToLive. The change holds at once for writes; the sweep then goes over the older items.
+//! UpdateTimeToLive. The change applies to writes at once; a background task then updates the expiry records of older
+//! items.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ use crate::tables::definition::is_attribute_name;
 use crate::tables::messages;
 use crate::tables::target::{existing, need, table_name};
 
-/// Every write looks for each of them in the old item.
+/// The former TTL attributes are limited, because every write checks the old item for each of them.
 const FORMER_TTLS_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,5 +1,5 @@
-//! UpdateTable. All changes hold as soon as it is answered, but a new index is `CREATING` until the sweep has
-//! backfilled it. The answer itself says `UPDATING` where AWS's does.
+//! UpdateTable. All changes are in effect as soon as the request is answered, but a new index is `CREATING` until the
+//! sweep has backfilled it. The answer itself says `UPDATING` where AWS's does.
 
 use serde::{Deserialize, Serialize};
 
@@ -76,7 +76,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Update>
     }
 }
 
-/// Something must change, and some settings only alone.
+/// Checks that the request changes something, and that settings which must be changed alone are.
 fn check_members(request: &Json<'_>, disables_stream: bool) -> Result<()> {
     let alone = [
         ("SSESpecification", "Server-Side Encryption"),

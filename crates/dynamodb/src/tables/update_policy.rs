@@ -13,13 +13,13 @@ use crate::tables::policy::{Policy, checked};
 use crate::tables::settings::Settings;
 use crate::tables::target::{Resource, existing, need};
 
-/// The revision that a table without a policy is expected to have.
+/// The `ExpectedRevisionId` by which a request demands that the table has no policy.
 const NO_POLICY: &str = "NO_POLICY";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdatePolicy {
     resource: Resource,
-    /// `None` deletes it.
+    /// The new policy; `None` deletes the policy.
     text: Option<String>,
     expected_revision: Option<String>,
 }

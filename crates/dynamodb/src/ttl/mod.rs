@@ -4,5 +4,5 @@ mod names;
 mod records;
 pub(crate) mod schedule;
 
-pub(crate) use names::{Expiry, record_name, slot_end, split};
+pub(crate) use names::{Expiry, parse_record_name, record_name, slot_end};
 pub(crate) use records::{forget, on_write, remember, second_of};

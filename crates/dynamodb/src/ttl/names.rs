@@ -1,7 +1,7 @@
 //! The names of expiry records, which order the items of each slot by the second in which they expire.
 //!
 //! ```text
-//! pool | 'D' | the item's slot, as a place | second since 1970 (8) | the item's name      no value
+//! SYSTEM | 'D' | the item's slot, as a prefix | second since 1970 (8) | the item's name      no value
 //! ```
 
 use torc_txn::Name;
@@ -21,8 +21,8 @@ pub(crate) fn record_name(slot: Slot, second: u64, item: &[u8]) -> Name {
     names::at(names::SYSTEM, names::EXPIRIES, slot.hash_prefix(), &rest)
 }
 
-/// The second and the item's name in the name of a record.
-pub(crate) fn split(record: &[u8]) -> Option<Expiry<'_>> {
+/// Parses the name of an expiry record.
+pub(crate) fn parse_record_name(record: &[u8]) -> Option<Expiry<'_>> {
     let (second, item) = names::rest(record).split_first_chunk()?;
     let second = u64::from_be_bytes(*second);
     Some(Expiry { second, item })

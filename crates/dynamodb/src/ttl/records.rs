@@ -1,4 +1,5 @@
-//! Expiry records: each item with a date in its table's TTL attribute has one, by which the sweep finds it.
+//! Writes and deletes expiry records. Each item with a date in its table's TTL attribute has one, by which the sweep
+//! finds it.
 
 use bytes::Bytes;
 use torc_txn::Name;
@@ -24,7 +25,7 @@ pub(crate) fn on_write(bucket: &Bucket, table: &Table, name: &Name, old: Option<
     }
 }
 
-/// Deletes the records that the item would have by these attributes.
+/// Deletes the expiry records that the item would have if these were its TTL attributes.
 pub(crate) fn forget<'a>(bucket: &Bucket, attributes: impl IntoIterator<Item = &'a String>, name: &Name, item: &Item) {
     for second in attributes
         .into_iter()
@@ -41,7 +42,8 @@ pub(crate) fn remember(bucket: &Bucket, table: &Table, name: &Name, item: &Item)
     }
 }
 
-/// When the item expires, rounded up. `None` if that is no number, not after 1970, or beyond 2^63.
+/// The second in which the item expires, rounded up. `None` if the attribute is no number, is not after 1970, or is
+/// beyond 2^63.
 pub(crate) fn second_of(item: &Item, attribute: &str) -> Option<u64> {
     let Value::N(date) = item.get(attribute)? else {
         return None;

@@ -10,14 +10,14 @@ use torc_txn::{Moment, Name};
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot};
 use crate::storage::sweeping::{RETRY_MS, TURN_ITEMS, page};
-use crate::ttl::names::{slot_end, split};
+use crate::ttl::names::{parse_record_name, slot_end};
 
-/// Most slots have few records that are due.
+/// The records in one scan. It is small, because most slots have few records that are due.
 pub(crate) const PAGE_RECORDS: u32 = 16;
 /// Pages that a new leader reads in a turn to find each slot's first record.
 const SEARCH_PAGES: usize = 64;
 
-/// A second and an item's name, which may be empty: a position among the records of a slot.
+/// A position among the expiry records of a slot. An empty item name stands for the start of the second.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ExpiryCursor {
     pub second: u64,
@@ -31,22 +31,25 @@ impl ExpiryCursor {
     }
 }
 
-/// Every record is at or above its slot's position in `firsts` or `put_off`, or has not been searched for yet.
+/// Invariant: every expiry record is at or above its slot's position in `firsts` or `postponed`, unless the search has
+/// not reached it yet.
 #[derive(Default)]
 pub(crate) struct ExpirySchedule {
     firsts: BTreeMap<Slot, ExpiryCursor>,
-    /// The same, by their seconds.
+    /// The slots of `firsts`, ordered by the second of their position.
     queue: BTreeSet<(u64, Slot)>,
-    /// The slot that a turn is in. The next turn finds it here only after an abort.
+    /// The slot that the running turn works on. If the next turn finds one here, the last turn was aborted.
     pub visiting: Option<(Slot, u64)>,
-    /// The first second of each slot whose work was aborted, or has met damage, and when to try them again.
+    /// The slots whose work was aborted or met a lock or damage, each with its first second. They are tried again at
+    /// `retry_ms`.
     postponed: BTreeMap<Slot, u64>,
     retry_ms: Option<u64>,
-    /// Where a new leader's search goes on; empty at first.
+    /// The name at which a new leader's search for expiry records continues; empty at first.
     search_from: Name,
     is_complete: bool,
     search_due_ms: u64,
-    /// Records written since the last turn. The next one grows by as much, to keep up with the writers.
+    /// The expiry records written since the last turn. The next turn handles that many more, to keep up with the
+    /// writers.
     pub added: u32,
     /// Since when each turn has left records that are due, in the group's time.
     behind_since_ms: Option<u64>,
@@ -68,7 +71,8 @@ impl ExpirySchedule {
         self.queue.first().is_some_and(|(second, _)| *second <= now)
     }
 
-    /// For how long the oldest record has waited. An item may be written with a date that is long past.
+    /// For how long the oldest due record has waited. An item may be written with a date that is long past, so the lag
+    /// is capped at the time for which the sweep has been behind.
     pub(crate) fn lag_ms(&mut self, moment: &Moment) -> Option<u64> {
         let seconds = self
             .queue
@@ -107,7 +111,7 @@ impl ExpirySchedule {
     }
 }
 
-/// A job has written an expiry record. If that is taken back, the sweep looks in vain once.
+/// Notes that a job has written an expiry record. If the job is rolled back, that costs the sweep one needless read.
 pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
     let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
     let mut schedule = schedule.borrow_mut();
@@ -115,7 +119,7 @@ pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
     schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
 }
 
-/// Looks for the first records that earlier leaders have left; true if there may be more.
+/// Searches for each slot's first record among those that earlier leaders have left. Returns true if there may be more.
 pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> bool {
     let now_ms = bucket.tx.moment().time_ms;
     for _ in 0..SEARCH_PAGES {
@@ -128,7 +132,7 @@ pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) 
         let page = page(bucket, start, end, PAGE_RECORDS).await;
         let mut schedule = schedule.borrow_mut();
         for (name, _) in &page.records {
-            let second = split(name).map_or(0, |expiry| expiry.second);
+            let second = parse_record_name(name).map_or(0, |expiry| expiry.second);
             schedule.note(Slot::of(name), ExpiryCursor::start_of(second));
         }
         let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));

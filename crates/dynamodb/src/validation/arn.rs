@@ -1,4 +1,4 @@
-//! Amazon Resource Names. All regions and accounts see the same tables, so only the table's name in one counts.
+//! Amazon Resource Names. All regions and accounts see the same tables, so only the table name in an ARN matters.
 
 use crate::protocol::error::Result;
 use crate::protocol::table_names::is_table_name;
@@ -10,7 +10,7 @@ pub(crate) fn of_table(region: &str, table: &str) -> String {
     format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{table}")
 }
 
-/// The table of a `TableName`, which may be an ARN.
+/// The name of the table in a `TableName` parameter, which may be an ARN.
 pub(crate) fn table_name(text: &str) -> Result<&str> {
     if !text.starts_with("arn:") {
         return Ok(text);

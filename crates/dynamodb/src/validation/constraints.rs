@@ -1,4 +1,4 @@
-//! Finds where a request with the model's types breaks its constraints.
+//! Finds the constraints of the API model that a request violates. Its JSON types have been checked before.
 
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, TABLE_NAME_BYTES_MAX};
 use crate::protocol::json::Json;
@@ -8,29 +8,29 @@ use crate::validation::messages::Rule;
 use crate::validation::shapes::{Bounds, Member, Shape};
 use crate::validation::{arn, echo};
 
-/// AWS tells no more.
+/// AWS reports no more violations than this.
 const VIOLATIONS_MAX: usize = 10;
 const NAME_LENGTHS: Bounds = Bounds(3, TABLE_NAME_BYTES_MAX as i64);
 
 pub(super) struct Violation {
     pub rule: Rule,
-    /// The innermost member on its path.
+    /// The innermost member on the path to the value.
     pub member: &'static str,
-    /// As the request spells it: `KeySchema.1.member.KeyType`.
+    /// The path as the request spells it: `KeySchema.1.member.KeyType`.
     pub path: String,
-    /// With small first letters: `keySchema.1.member.keyType`.
+    /// The path with lower-case initials: `keySchema.1.member.keyType`.
     pub java_path: String,
     pub value: String,
 }
 
-/// In the order of the model.
+/// The request's violations, in the order of the model's members.
 pub(super) fn violations(members: &[Member], request: &Json<'_>) -> Vec<Violation> {
     let mut found = Found(Vec::new());
     found.in_structure(members, request, &Path::Root);
     found.0
 }
 
-/// It lies on the stack, and becomes text only for an error.
+/// The path to a value in the request. It is a linked list on the stack, and becomes text only for an error.
 enum Path<'a> {
     Root,
     Member(&'a Path<'a>, &'static str),
@@ -108,7 +108,8 @@ impl Found {
         }
     }
 
-    /// A bad name, or a list of a bad length, counts against the whole map.
+    /// Checks a map by table names. An invalid name, or a list of an invalid length, is reported as a violation of the
+    /// whole map.
     fn in_tables(&mut self, shape: &Shape, of: &Shape, bounds: Bounds, json: &Json<'_>, path: &Path<'_>) {
         let entries = json.as_object().unwrap_or_default();
         self.add(length(entries.len(), bounds), shape, json, path);
@@ -153,7 +154,7 @@ impl Found {
     }
 }
 
-/// What is wrong with its length, and with its characters.
+/// The rules that a text violates: first by its length, then by its characters.
 fn of_text(shape: &Shape, text: &str) -> [Option<Rule>; 2] {
     let characters = |bounds| length(text.chars().count(), bounds);
     match shape {

@@ -1,4 +1,4 @@
-//! A value of the request as an error quotes it. A long one is cut short, but keeps its closing brackets.
+//! Formats a value of the request for an error to quote. A long value is cut short, but keeps its closing brackets.
 
 use crate::protocol::json::Json;
 use crate::protocol::messages::{QUOTE_BYTES_MAX, excerpt};

@@ -27,7 +27,7 @@ pub(super) const INPUTS: &[Input] = &[
     input("ExecuteTransaction", Plain, &[TOKEN, TRANSACT_STATEMENTS, CAPACITY]),
 ];
 
-/// The commonest first.
+/// The members of an attribute value. The commonest come first, since they are searched in order.
 pub(super) const ATTRIBUTE_VALUE: &[Member] = &[
     optional("S", TEXT),
     optional("N", TEXT),

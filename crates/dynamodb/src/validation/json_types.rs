@@ -1,4 +1,5 @@
-//! Whether the JSON has the model's types. The first mistake in the order of the request counts.
+//! Checks that a request's JSON has the types of the API model. The first mistake in the order of the request is
+//! reported.
 
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
@@ -9,7 +10,7 @@ use crate::value::messages::not_base64;
 
 const PACKAGE: &str = "com.amazonaws.dynamodb.v20120810";
 
-/// AWS words a mistake by where it is.
+/// Whether a value is a member of a structure or an element of a collection. AWS words the error differently for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Position {
     Member,
@@ -52,7 +53,7 @@ fn is_text(shape: &Shape) -> bool {
     )
 }
 
-/// Takes what `BASE64_STANDARD` decodes.
+/// Accepts exactly the texts that `BASE64_STANDARD` decodes, without decoding them.
 fn base64(text: &str) -> Result<()> {
     if !text.len().is_multiple_of(4) {
         return Err(messages::base64_length(text.len()));
@@ -99,7 +100,7 @@ fn mismatch(shape: &Shape, json: &Json<'_>, position: Position) -> Error {
     }
 }
 
-/// What AWS's Java calls the type.
+/// The name of the Java class that AWS uses for a shape.
 fn class(shape: &Shape) -> String {
     match shape {
         Shape::Bool => "java.lang.Boolean".into(),

@@ -1,4 +1,4 @@
-//! Errors of requests that do not fit the API's model, or name a refused operation. The misspellings are AWS's.
+//! Errors of requests that do not fit the API's model, or name an unsupported operation. The misspellings are AWS's.
 
 use std::fmt;
 
@@ -20,9 +20,9 @@ pub(crate) enum Rule {
     OneOf(&'static [&'static str]),
     NamePattern,
     HexadecimalPattern,
-    /// With the placeholder that stands for it.
+    /// An attribute name is too long. The text is the placeholder that stands for it, if there is one.
     AttributeName(Option<String>),
-    /// Each key of a map names a table.
+    /// Each key of a map must be a valid table name.
     TableKeys,
     /// The least and the greatest length of each list in a map.
     ListLengths(i64, i64),

@@ -1,5 +1,5 @@
-//! The API's model of each operation's input, and the checks that follow from it: first the types of the JSON, then the
-//! table's name, then the other constraints. Unknown and null members are ignored. A valid request allocates nothing.
+//! Validates a request against the API's model of its operation: first the types of the JSON, then the table's name,
+//! then the other constraints. Unknown and null members are ignored. Checking a valid request allocates nothing.
 
 pub(crate) mod arn;
 mod constraints;

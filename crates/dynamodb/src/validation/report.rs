@@ -1,11 +1,11 @@
-//! Which of a request's violations its error tells, and in which words.
+//! Chooses which of a request's violations its error reports, and in which words.
 
 use crate::protocol::error::{Error, Result};
 use crate::validation::constraints::Violation;
 use crate::validation::messages::{self, Rule};
 use crate::validation::shapes::Validator;
 
-/// The order in which the newer validator looks. It stops after the first step that finds something.
+/// The order in which AWS's newer validator checks. It stops after the first step that finds a violation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Bounds,
@@ -29,7 +29,7 @@ pub(super) fn first_error(validator: Validator, all: &[Violation]) -> Result<()>
         Validator::Table if of_name().next().is_some() => together(of_name()),
         Validator::Plain if first.path == "RequestItems" && first.rule == Rule::LengthMin(1) => messages::no_writes(),
         Validator::Table | Validator::Plain => together(all.iter()),
-        // The newer validator passes such a request on to the plain one.
+        // If a required member is missing, the newer validator leaves the request to the plain one.
         _ if all.iter().any(is_missing) => together(all.iter()),
         _ => newer(validator, first, all),
     })

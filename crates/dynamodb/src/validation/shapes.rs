@@ -1,24 +1,24 @@
-//! The terms in which the model is written.
+//! The types in which the API model is written: inputs, their members, and the shapes of those.
 
 pub(super) struct Input {
     pub operation: &'static str,
     pub validator: Validator,
-    /// In the order in which AWS lists their errors.
+    /// The members, in the order in which AWS lists their errors.
     pub members: &'static [Member],
 }
 
 /// AWS has several validators, which word and order the same violations differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Validator {
-    /// All violations together.
+    /// Reports all violations together.
     Plain,
-    /// The table's name alone, and then all others together.
+    /// Reports violations of the table's name alone. If there are none, it reports all others together.
     Table,
-    /// The newer one of the operations on items, which tells one kind of violation at a time.
+    /// The newer validator of the operations on items, which reports one kind of violation at a time.
     Read,
     /// As `Read`, with "1 validation error detected" before every text.
     Write,
-    /// As `Write`, with all that is wrong with the table's name.
+    /// As `Write`, but reports all violations of the table's name together.
     Update,
 }
 
@@ -42,23 +42,23 @@ pub(super) enum Shape {
     Long(Bounds),
     Time,
     Text(Bounds),
-    /// In the order in which AWS's error lists them.
+    /// An enum, with its values in the order in which AWS's error lists them.
     Choice(&'static [&'static str]),
-    /// Of a table or an index.
+    /// The name of a table or an index.
     Name,
     NameOrArn,
     AttributeName,
     /// A token of whole groups of 16 hexadecimal digits.
     Hexadecimal(Bounds),
     Blob,
-    /// Only its types are the model's matter. `Value::from_json` checks the rest.
+    /// The model checks only the JSON types of an attribute value. `Value::from_json` checks the rest.
     AttributeValue,
     List(&'static Shape, Bounds),
-    /// By the name of an attribute or a placeholder.
+    /// A map whose keys are attribute names or placeholders.
     Map(&'static Shape),
-    /// By a table's name or ARN.
+    /// A map whose keys are table names or ARNs.
     Tables(&'static Shape, Bounds),
-    /// With the name of its class, which errors tell.
+    /// A structure, with the name of its Java class at AWS, which errors quote.
     Structure(&'static str, &'static [Member]),
 }
 

@@ -41,6 +41,6 @@ const GET_SHARD_ITERATOR: &[Member] = &[
     required("StreamArn", ARN),
     required("ShardId", SHARD),
     required("ShardIteratorType", ITERATOR_TYPE),
-    // AWS wants 21 digits. Ours have fewer without their first zeros.
+    // AWS demands at least 21 digits. Torc's sequence numbers have fewer once a client has dropped their leading zeros.
     optional("SequenceNumber", Text(Bounds(1, 40))),
 ];

@@ -125,7 +125,7 @@ const TAG: &[Member] = &[required("Key", TAG_KEY), required("Value", Text(Bounds
 const TAGS: Shape = List(&Structure("Tag", TAG), ANY);
 
 const CREATE_TABLE: &[Member] = &[
-    // AWS does without these two only for a replica.
+    // AWS lets only a replica omit `AttributeDefinitions` and `KeySchema`.
     required("AttributeDefinitions", DEFINITIONS),
     TABLE,
     BILLING,

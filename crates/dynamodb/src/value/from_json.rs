@@ -13,7 +13,7 @@ use crate::value::{Item, Number, Set, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];
 
-/// An item, a key, or any other map of attribute values.
+/// Reads an item, a key, or any other map of attribute values.
 pub(crate) fn item_from_json(json: &Json<'_>) -> Result<Item> {
     item_from_json_in(json, Wording::Newer)
 }
@@ -54,7 +54,7 @@ fn check_name(name: &str) -> Result<()> {
 
 struct Reader {
     wording: Wording,
-    /// AWS looks at the names within maps last.
+    /// The error for the first invalid name in a nested map. AWS reports it only if nothing else is wrong.
     bad_name: Option<Error>,
 }
 
@@ -73,7 +73,7 @@ impl Reader {
         if level > NESTING_MAX {
             return Err(messages::nested_too_deeply());
         }
-        // Of a member that is repeated, the last counts.
+        // If a member is repeated, its last occurrence counts.
         let all = json.as_object().unwrap_or_default().iter().rev();
         let mut typed = all.filter(|(name, content)| !matches!(content, Json::Null) && TYPES.contains(&&**name));
         let (name, content) = typed.next().ok_or_else(messages::no_type)?;
@@ -123,7 +123,7 @@ impl Reader {
         }
         let mut texts: Vec<&str> = all.iter().filter_map(Json::as_text).collect();
         if self.wording == Wording::Newer {
-            // AWS lists those before the first repetition in order.
+            // AWS's message lists the members before the first duplicate in sorted order.
             let mut sorted = BTreeMap::new();
             for text in &texts {
                 if sorted.insert(read(text)?, *text).is_some() {
@@ -136,7 +136,7 @@ impl Reader {
     }
 }
 
-/// Unlike `collect`, it leaves no room unused.
+/// Maps a slice to a vector. Unlike `collect`, it allocates no spare capacity.
 fn each<Given, T>(all: &[Given], mut read: impl FnMut(&Given) -> Result<T>) -> Result<Vec<T>> {
     let mut results = Vec::with_capacity(all.len());
     for given in all {

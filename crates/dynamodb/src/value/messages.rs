@@ -10,7 +10,7 @@ pub(crate) fn not_a_number(text: &str) -> Error {
     ))
 }
 
-/// In the older wording.
+/// Only [`Wording::Older`] has a separate error for an empty number.
 pub(crate) fn empty_number() -> Error {
     Error::validation("The parameter cannot be converted to a numeric value")
 }
@@ -41,7 +41,7 @@ pub(crate) fn false_null() -> Error {
     invalid_parameter("Null attribute value types must have the value of true")
 }
 
-/// Of `string` or `number`. The grammar and the two spaces are AWS's.
+/// `of` is `string` or `number`. The grammar and the two spaces are AWS's.
 pub(crate) fn empty_set(of: &str) -> Error {
     invalid_parameter(format!("An {of} set  may not be empty"))
 }
@@ -50,15 +50,15 @@ pub(crate) fn empty_binary_set() -> Error {
     invalid_parameter("Binary sets should not be empty")
 }
 
-/// AWS checks values in two places, whose texts differ.
+/// Which of AWS's two validators of attribute values to imitate. Their texts differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wording {
     Newer,
-    /// BatchWriteItem's.
+    /// The texts of BatchWriteItem, Scan and PartiQL.
     Older,
 }
 
-/// In a set of the type `SS`, `NS` or `BS`.
+/// `set_type` is `SS`, `NS` or `BS`.
 pub(crate) fn duplicates(set_type: &str, members: &[&str], wording: Wording) -> Error {
     let (quote, comma) = match (wording, set_type) {
         (Wording::Older, "NS") => return Error::validation("Input collection contains duplicates"),
@@ -67,7 +67,7 @@ pub(crate) fn duplicates(set_type: &str, members: &[&str], wording: Wording) -> 
         (Wording::Newer, "SS") => ("\"", ", "),
         (Wording::Newer, _) => ("\"", ","),
     };
-    // So many fill any excerpt.
+    // This many members are enough to fill any excerpt.
     let members = members.iter().take(QUOTE_BYTES_MAX);
     let members: Vec<_> = members
         .map(|member| format!("{quote}{}{quote}", excerpt(member)))

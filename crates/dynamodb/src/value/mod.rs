@@ -19,7 +19,7 @@ pub(crate) use sorted::{Item, Set};
 pub(crate) use stored::StoredItem;
 pub(crate) use to_json::write_item;
 
-/// The variants have the names of the API. A set is never empty.
+/// An attribute value. The variants are named after the API's data type descriptors. A set is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
     S(String),
@@ -87,7 +87,7 @@ impl Value {
         }
     }
 
-    /// Its bytes, as limits and capacity count them.
+    /// The value's size in bytes, as DynamoDB counts it for limits and capacity.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::S(text) => text.len(),
@@ -102,7 +102,8 @@ impl Value {
         }
     }
 
-    /// About its bytes, and so much for itself and for each value or member within it.
+    /// Estimates the cost of handling the value: about its bytes, plus `each` for itself and for every value or member
+    /// within it.
     pub(crate) fn weight(&self, each: usize) -> usize {
         each + match self {
             Self::S(text) => text.len(),
@@ -116,7 +117,7 @@ impl Value {
         }
     }
 
-    /// 1 for a value that holds no other.
+    /// The depth of nesting, which is 1 for a value that holds no other.
     pub(crate) fn levels(&self) -> usize {
         1 + match self {
             Self::L(elements) => elements.iter().map(Self::levels).max().unwrap_or(0),
@@ -125,8 +126,8 @@ impl Value {
         }
     }
 
-    /// Appends a scalar so that bytes compare as values do, and none is a prefix of another. In a string or a binary,
-    /// 00 becomes 00 FF, and 00 01 ends it.
+    /// Appends a scalar in an encoding whose bytes compare as the values do, and in which no value is a prefix of
+    /// another. In a string or a binary, 00 becomes 00 FF, and 00 01 ends it.
     pub(crate) fn push_as_key(&self, out: &mut Vec<u8>) {
         match self {
             Self::N(number) => number.push_as_key(out),
@@ -137,7 +138,8 @@ impl Value {
         }
     }
 
-    /// Appends what all keys begin with that begin with this string or binary.
+    /// Appends a string or binary without its terminator. The result is a prefix of every encoded key that begins with
+    /// this value.
     pub(crate) fn push_as_key_prefix(&self, out: &mut Vec<u8>) {
         let bytes = match self {
             Self::S(text) => text.as_bytes(),

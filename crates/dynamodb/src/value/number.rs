@@ -37,7 +37,7 @@ impl Number {
         })
     }
 
-    /// Reads a sign, digits with or without a point, and an exponent.
+    /// Parses an optional sign, digits with or without a point, and an optional exponent.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let (is_negative, unsigned) = split_sign(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
@@ -46,10 +46,10 @@ impl Number {
         let is_decimal = all().next().is_some() && all().all(|byte| byte.is_ascii_digit());
         let exponent = exponent.parse::<i64>().ok().filter(|_| is_decimal);
         let exponent = exponent.ok_or_else(|| messages::not_a_number(text))?;
-        // No text has enough digits to bring such an exponent back into the range.
+        // Clamping changes no result: no text has enough digits to bring such an exponent back into the range.
         let exponent = exponent.clamp(i32::MIN.into(), i32::MAX.into());
         let Some(first) = all().position(|digit| digit != b'0') else {
-            // AWS holds zero to the range too, by the exponent that is written.
+            // AWS checks the range of zero too, by the exponent that is written.
             return check(1, exponent).map(|()| Self::default());
         };
         let zeros = all().rev().take_while(|digit| *digit == b'0').count();
@@ -66,7 +66,8 @@ impl Number {
         Self { is_negative, ..self }
     }
 
-    /// The exact sum. One that overflows a `u128` has more than 38 digits, since its last one is not 0.
+    /// The exact sum. A sum that overflows a `u128` is rightly refused: its last digit is not 0, so it has more than 38
+    /// significant digits.
     pub(crate) fn plus(self, other: Self) -> Result<Self> {
         if self.digits == 0 || other.digits == 0 {
             return Ok(if self.digits == 0 { other } else { self });
@@ -87,7 +88,7 @@ impl Number {
         Self::new(larger.is_negative, digits, exponent.into())
     }
 
-    /// Without its fraction; `None` if that does not fit.
+    /// The integer part; `None` if it does not fit an `i64`.
     pub(crate) fn whole(self) -> Option<i64> {
         let scale = 10_u128.checked_pow(self.exponent.unsigned_abs().into());
         let whole = match self.exponent {
@@ -98,7 +99,8 @@ impl Number {
         Some(if self.is_negative { -whole } else { whole })
     }
 
-    /// One byte, one for each pair of digits counted from the point, and one for a minus.
+    /// The size as DynamoDB counts it: one byte, plus one for each pair of digits counted from the point, plus one for
+    /// a minus sign.
     pub(crate) fn size(&self) -> usize {
         if self.digits == 0 {
             return 1;

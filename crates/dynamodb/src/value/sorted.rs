@@ -1,10 +1,11 @@
-//! Maps and sets as sorted vectors. Most have few members, and a tree would take hundreds of bytes for the first.
+//! Maps and sets as sorted vectors. Most have few members, and a B-tree would allocate hundreds of bytes for the first
+//! one.
 
 use serde::{Deserialize, Serialize};
 
 use crate::value::Value;
 
-/// Attributes by name. A key is an item too.
+/// Attributes, sorted by name. Primary keys and map values have this type too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<(String, Value)>")]
 pub(crate) struct Item(pub(super) Vec<(String, Value)>);
@@ -12,7 +13,7 @@ pub(crate) struct Item(pub(super) Vec<(String, Value)>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Set<T>(pub(super) Vec<T>);
 
-/// Of members with equal keys the last stays.
+/// Sorts members by key. Of members with equal keys, only the last is kept.
 fn sorted<T, Key: Ord>(mut members: Vec<T>, key: impl Fn(&T) -> &Key) -> Vec<T> {
     if !members.is_sorted_by(|one, other| key(one) < key(other)) {
         members.reverse();
@@ -94,7 +95,7 @@ impl<T: Ord + Clone> Set<T> {
         self.0.into_iter().chain(more.iter().cloned()).collect()
     }
 
-    /// `None` if no member is left.
+    /// The set difference; `None` if no member is left.
     pub(crate) fn without(mut self, unwanted: &Self) -> Option<Self> {
         self.0.retain(|member| !unwanted.contains(member));
         Some(self).filter(|set| !set.0.is_empty())

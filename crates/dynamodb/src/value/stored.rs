@@ -1,4 +1,4 @@
-//! The form of items in records, jobs and replies. Counts and lengths are LEB128.
+//! The binary encoding of items in records, jobs and replies. Counts and lengths are LEB128.
 //!
 //! ```text
 //! item:    its size as DynamoDB counts | members
@@ -31,10 +31,11 @@ pub(super) const SS: u8 = b's';
 pub(super) const NS: u8 = b'n';
 pub(super) const BS: u8 = b'b';
 const EXPONENT_BIAS: i64 = 256;
-/// A count may be false, so room for more elements is made only as they come.
+/// The most elements to reserve room for in advance, since a damaged count may be huge.
 const RESERVED_MAX: u64 = 256;
 
-/// An item's bytes. Most reads pass them on as they are. In a job they may be anything, until they are decoded.
+/// An encoded item. Most reads pass it on without decoding it. One that came in a job may be malformed, which only
+/// decoding reveals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredItem(pub Bytes);
 
@@ -43,7 +44,7 @@ impl StoredItem {
         Self::part_of(item, |_| true)
     }
 
-    /// With the attributes that are wanted.
+    /// Encodes only the attributes for which `is_wanted` is true.
     pub(crate) fn part_of(item: &Item, is_wanted: impl Fn(&str) -> bool) -> Self {
         let members = Vec::from_iter(item.iter().filter(|(name, _)| is_wanted(name)));
         let size: usize = members.iter().map(|(name, value)| name.len() + value.size()).sum();
@@ -57,12 +58,13 @@ impl StoredItem {
         Reader::new(&self.0).number().map_or(0, |size| size as u32 as usize)
     }
 
-    /// A job calls [`Pool::decode`](crate::storage::bucket::Pool::decode), which counts the work.
+    /// Decodes the item. Jobs call [`Bucket::decode`](crate::storage::bucket::Bucket::decode) instead, which counts the
+    /// work.
     pub(crate) fn decode(&self) -> Result<Item> {
         self.read(|from| members(from, 1))
     }
 
-    /// The other attributes are only passed, and not checked in full.
+    /// Decodes only the wanted attributes. The others are skipped, and not checked in full.
     pub(crate) fn decode_only(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Item> {
         self.read(|from| {
             let mut members = Vec::new();
@@ -161,7 +163,7 @@ fn pass(from: &mut Reader<'_>, level: usize) -> Option<()> {
     }
 }
 
-/// A count, and so many elements.
+/// Reads a count, and then that many elements.
 fn all<T>(from: &mut Reader<'_>, read: impl Fn(&mut Reader<'_>) -> Option<T>) -> Option<Vec<T>> {
     let count = from.number()?;
     let mut elements = Vec::with_capacity(count.min(RESERVED_MAX) as usize);
@@ -198,7 +200,7 @@ impl<'a> Deserialize<'a> for StoredItem {
     }
 }
 
-/// In a job a value has this form too, whose depth is bounded as it is read.
+/// Values in jobs use the stored encoding too, because its decoder bounds the depth of nesting.
 impl Serialize for Value {
     fn serialize<To: Serializer>(&self, to: To) -> std::result::Result<To::Ok, To::Error> {
         let mut out = Vec::new();

@@ -32,7 +32,7 @@ fn as_key(value: &Value) -> Vec<u8> {
     out
 }
 
-/// Many are near the ends of the range, or have runs of 0 and 9, which carry and cancel.
+/// Generates numbers of which many are near the ends of the range, or have runs of 0 and 9, which carry and cancel.
 fn number_text() -> impl Strategy<Value = String> {
     let mantissa = prop_oneof![
         "[0-9]{1,3}",

@@ -1,4 +1,4 @@
-//! Writing a stored item as JSON, without building its values. Each function answers `None` if the bytes are malformed.
+//! Writes a stored item as JSON, without building its values. Each function returns `None` if the bytes are malformed.
 
 use std::io::Write;
 

@@ -18,17 +18,17 @@ fn job(operation: &str, request: &Value) -> Job {
     }
 }
 
-/// A set has one JSON value for each member.
+/// A number set of this size, which takes one JSON value for each member.
 fn numbers(count: usize) -> Value {
     json!({"NS": Vec::from_iter((0..count).map(|number| number.to_string()))})
 }
 
-/// An item of 200,000 bytes, with a value for every two.
+/// An item of 200,000 bytes, with one value for every two bytes.
 fn dense(pk: &str) -> Value {
     with(key(pk), json!({"v": {"L": vec![json!({"NULL": true}); 100_000]}}))
 }
 
-/// So many tests, none of which holds.
+/// A condition with `count` tests, none of which holds.
 fn searches(count: usize, name: &str, value: &str) -> String {
     vec![format!("contains({name},{value})"); count].join(" OR ")
 }
@@ -137,7 +137,7 @@ fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
 #[test]
 fn the_items_of_a_batch_are_decoded_between_pauses() {
     let request = json!({"RequestItems": {"plain": [putting(dense("a")), putting(dense("b"))]}});
-    // Each is decoded and encoded.
+    // Each item is decoded and encoded.
     assert!(pauses(&mut db(), "BatchWriteItem", &request) >= 4);
 }
 

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 use crate::expressions::{database, passes, request, with};
 use crate::harness::Db;
 
-/// What makes a case of a given size, the largest size that passes, and the error for the next.
+/// A limit: a function that makes a case of a given size, the largest size that passes, and the error for the next
+/// size.
 type Limit<'a, T> = (&'a dyn Fn(usize) -> T, usize, &'a str);
 
-/// Without what all errors of a single write begin with. No table is needed for it.
+/// The error of a request, without the prefix that all errors of a single write have. The table need not exist.
 #[track_caller]
 pub fn refusal(operation: &str, request: Value) -> String {
     let error = Db::default().error(operation, request);
@@ -30,7 +31,7 @@ fn error(member: &str, text: &str) -> String {
         .into()
 }
 
-/// Each case has the end of its error.
+/// Checks that each case fails with an error that ends in the given text.
 #[track_caller]
 fn check(member: &str, cases: &[(&str, &str)]) {
     for (text, end) in cases {

@@ -7,7 +7,7 @@ use crate::expressions_errors::refusal;
 use crate::expressions_legacy::comparison;
 use crate::harness::Db;
 
-/// Which of the items 1 to 4 of one partition it finds. Their `n` is 5 less their sort key.
+/// Which of the items 1 to 4 of one partition a request finds. Each item's `n` is 5 minus its sort key.
 fn found(operation: &str, request: Value) -> String {
     let mut db = Db::default();
     let table = json!({

@@ -1,4 +1,4 @@
-//! A client of a pool in memory.
+//! A client of a bucket in memory.
 
 use serde_json::Value;
 use torc_dynamodb::{Caller, InMemory};

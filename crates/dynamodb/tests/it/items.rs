@@ -53,7 +53,7 @@ pub fn key(pk: &str) -> Value {
     json!({"pk": {"S": pk}})
 }
 
-/// An item of `plain` that has so many bytes.
+/// An item of `plain` with exactly this size.
 pub fn sized(pk: &str, bytes: usize) -> Value {
     with(key(pk), json!({"v": {"S": "x".repeat(bytes - 3 - pk.len())}}))
 }
@@ -337,14 +337,14 @@ fn a_read_needs_the_schema_and_the_item_and_nothing_else() {
 }
 
 impl Db {
-    /// The pool's records but for the database's own.
+    /// The bucket's records, without the database's own.
     pub fn records(&self) -> Vec<(torc_txn::Name, bytes::Bytes)> {
         let Memory { records, .. } = &self.bucket.0;
         let own = records.iter().filter(|(name, _)| !name.starts_with(&[0, 0]));
         own.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
-    /// Aborts the request after one step, after two and so on, until it succeeds. Answers how often it was aborted.
+    /// Aborts the request after one step, after two and so on, until it succeeds. Returns how often it was aborted.
     pub fn send_with_aborts(&mut self, operation: &str, request: &Value, caller: &torc_dynamodb::Caller<'_>) -> usize {
         let (before, mut steps) = (self.records(), 0);
         loop {

@@ -15,7 +15,8 @@ pub fn deleting(pk: &str) -> Value {
     json!({"DeleteRequest": {"Key": key(pk)}})
 }
 
-/// With the table `wide`, whose 20 indexes hold each item again, and a batch for it that fits no job.
+/// A database with the table `wide`, whose 20 indexes each hold a copy of every item, and a batch for it that fits no
+/// job.
 pub fn wide() -> (Db, Value) {
     let mut db = db();
     let index = |number: usize| {

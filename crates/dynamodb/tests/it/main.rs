@@ -1,4 +1,4 @@
-//! Requests and their responses, as JSON, on a pool in memory.
+//! Requests and their responses, as JSON, on a bucket in memory.
 
 mod bounds;
 mod expressions;

@@ -14,10 +14,11 @@ use crate::pages::{filled, key, n, put, s, shop, sort_keys, with};
 
 const OPERATORS: [&str; 7] = ["EQ", "LT", "LE", "GT", "GE", "BETWEEN", "BEGINS_WITH"];
 
-/// By partition and sort key: the key of the local index, and `m` of the global one.
+/// The model of a table: for each partition and sort key, the item's key in the local index and its `m` in the global
+/// one.
 type Items = BTreeMap<(u8, i64), (Option<Vec<u8>>, Option<String>)>;
 
-/// The bytes that escapes and bounds are made of.
+/// Binary keys of the bytes that escapes and bounds are made of.
 fn binary() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(prop::sample::select(vec![0, 1, 0xff]), 1..4)
 }

@@ -33,7 +33,7 @@ fn all_pages(mut send: impl FnMut(&Value) -> Value, mut request: Value) -> Vec<V
     pages
 }
 
-/// The keys of each page, as `a0 a1`.
+/// Runs a SELECT page by page, and returns the keys of each page, as in `a0 a1`.
 pub fn pages(db: &mut Db, rest: &str, limit: u32) -> Vec<String> {
     let request = json!({"Statement": format!("SELECT * FROM Shop {rest}"), "Limit": limit});
     let name = |item: &Value| {
@@ -50,7 +50,7 @@ pub fn pages(db: &mut Db, rest: &str, limit: u32) -> Vec<String> {
         .collect()
 }
 
-/// The partitions `a`, `b` and `c`, each with the sort keys 0 to 3, and `x` at 0 or 1.
+/// A table with the partitions `a`, `b` and `c`. Each has the sort keys 0 to 3, and an attribute `x` that is 0 or 1.
 pub fn grid() -> Db {
     let mut db = shop();
     for partition in ["a", "b", "c"] {

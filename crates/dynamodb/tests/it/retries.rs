@@ -13,7 +13,7 @@ fn attempt(id: u32, number: u32) -> Caller<'static> {
     Caller { attempt, ..CALLER }
 }
 
-/// The records of replies.
+/// The records that store replies.
 fn stored(db: &Db) -> Vec<(torc_txn::Name, bytes::Bytes)> {
     let all = db.records().into_iter();
     all.filter(|(name, _)| name.starts_with(b"\0\x01A")).collect()
@@ -204,7 +204,7 @@ fn the_sweep_reads_no_replies_while_none_is_old() {
         let mut db = db();
         db.bucket.0.sweep();
         (0..writes).for_each(|id| drop(add(&mut db, id, 1)));
-        // Each reply that is read would be a read more.
+        // With one record in each scan, every stored reply that the sweep visits shows as one more read.
         db.bucket.0.page_records_max = 1;
         let before = db.bucket.0.reads;
         for _ in 0..54 {

@@ -6,7 +6,7 @@ use crate::harness::Db;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A pool with the table `Orders`, and the ARN of its stream.
+/// A bucket with the table `Orders`, and the ARN of its stream.
 fn streamed(view: &str) -> (Db, Value) {
     let mut db = Db::default();
     let table = json!({
@@ -40,7 +40,7 @@ fn all(db: &mut Db, arn: &Value) -> Value {
     db.ok("GetRecords", request)
 }
 
-/// Each record as `EVENT ID OLD NEW`.
+/// The records of a page, each as `EVENT ID OLD NEW`.
 fn events(page: &Value) -> Vec<String> {
     let words = |record: &Value| {
         let parts = [
@@ -147,7 +147,7 @@ fn an_expiry_names_the_service_and_records_go_after_a_day_with_an_error() {
     );
 }
 
-/// A reader that began at the oldest record got what was left, and no sign that anything was missing.
+/// A reader that begins at the oldest record must not get what is left without a sign that records are missing.
 #[test]
 fn after_full_disks_every_reader_is_told_and_one_that_keeps_beginning_anew_goes_on_after_a_while() {
     let (mut db, arn) = streamed("KEYS_ONLY");

@@ -8,17 +8,17 @@ use crate::harness::{CALLER, Db};
 
 pub const ARN: &str = "arn:aws:dynamodb:eu-west-1:000000000000:table/Orders";
 pub const INVALID: &str = "ValidationException: One or more parameter values were invalid: ";
-/// When `Db` begins, in seconds.
+/// The time at which a `Db` starts, in seconds since 1970.
 pub const NOW: u64 = 1_700_000_000;
 
-/// From `"a:S b:N"`.
+/// Builds `AttributeDefinitions` from a text such as `"a:S b:N"`.
 pub fn definitions(text: &str) -> Value {
     let each = text.split_whitespace().filter_map(|word| word.split_once(':'));
     each.map(|(name, kind)| json!({"AttributeName": name, "AttributeType": kind}))
         .collect()
 }
 
-/// From `"a b/"`, where a slash marks a RANGE key.
+/// Builds a `KeySchema` from a text such as `"a b/"`, where a slash marks a RANGE key.
 pub fn keys(text: &str) -> Value {
     let key = |word: &str| match word.strip_suffix('/') {
         Some(name) => json!({"AttributeName": name, "KeyType": "RANGE"}),
@@ -40,7 +40,7 @@ pub fn with(mut object: Value, members: Value) -> Value {
     object
 }
 
-/// A table on demand, whose key is the string `id`.
+/// The request that creates an on-demand table whose key is the string `id`.
 pub fn table(name: &str) -> Value {
     json!({
         "TableName": name, "AttributeDefinitions": definitions("id:S"), "KeySchema": keys("id"),
@@ -267,7 +267,7 @@ fn the_bucket_takes_ten_thousand_tables_and_global_indexes() {
 #[test]
 fn a_number_is_used_again_only_after_its_records_are_gone() {
     let mut db = Db::default();
-    // Creates a table when the numbers have gone round this far, and answers its number.
+    // Creates a table while `next` is the allocator's next number, and returns the number that the table gets.
     let create = |db: &mut Db, name: &str, next: u16| {
         let allocator = json!({"live": 0, "next": next, "salt": 7}).to_string();
         db.bucket

@@ -10,7 +10,7 @@ use crate::harness::{CALLER, Db};
 use crate::tables::{definitions, describe, index, orders, table, with};
 use crate::tables_sweep::{EXPIRIES, names_under, remaining_records, ttl, wait};
 
-/// The attributes that an index or the TTL may be on.
+/// The attributes that may become the key of an index, or the TTL attribute.
 const DATES: [&str; 2] = ["one", "two"];
 
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ fn date(item: &Value, attribute: &str) -> Option<u64> {
 }
 
 impl Run {
-    /// False if it was refused or aborted.
+    /// Sends a request; false if it was refused or aborted.
     fn send(&mut self, operation: &str, request: Value) -> bool {
         // A call that is aborted before it has looked for its stored answer gets no reply at all.
         self.db.bucket.0.abort_after = self.db.bucket.0.abort_after.map(|steps| steps + 2);
@@ -81,7 +81,7 @@ impl Run {
         by_id
     }
 
-    /// The sweep may have taken expired items, and nothing else.
+    /// Removes from the model the items that the sweep has deleted, all of which must have expired.
     fn follow_expiry(&mut self) {
         let found = self.scan(None);
         for (id, item) in &self.items {

@@ -11,7 +11,7 @@ const LENIENT: Caller<'static> = Caller {
     ..CALLER
 };
 
-/// It has the global index `by-a`.
+/// A database with one table, which has the global index `by-a`.
 fn with_table() -> Db {
     let mut db = Db::default();
     let members =

@@ -17,7 +17,7 @@ pub fn names_under(db: &Db, prefix: &[u8]) -> Vec<Bytes> {
     names.filter(|name| name.starts_with(prefix)).cloned().collect()
 }
 
-/// All but the database's own records and the census of numbers.
+/// The names of all records but the database's own and the allocator of table numbers.
 pub fn remaining_records(db: &Db) -> Vec<Bytes> {
     let mut names = names_under(db, b"");
     names.retain(|name| !name.starts_with(b"\0\0") && !name.starts_with(b"\0\x01N"));
@@ -38,7 +38,7 @@ fn until(second: impl ToString) -> Value {
     json!({"until": {"N": second.to_string()}})
 }
 
-/// Creates a table whose items have a date, which does not count yet.
+/// Creates a table whose items have a date, but does not enable TTL.
 fn fill(db: &mut Db, name: &str, items: usize, second: u64) {
     db.ok("CreateTable", table(name));
     (0..items).for_each(|id| put(db, name, id, until(second)));
@@ -62,7 +62,7 @@ fn shown_index(db: &mut Db) -> (String, u64) {
     )
 }
 
-/// The sweep sees a damaged record as an empty one. Answers what repairs it.
+/// Damages a record by emptying it, which is how the sweep sees damage. Returns its name and its old value.
 fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
     let name = names_under(db, prefix).remove(position);
     let record = db.bucket.0.records.insert(name.clone(), Bytes::new());
@@ -312,8 +312,8 @@ fn records_of_this_release_keep_their_meaning() {
     let item = names_under(&db, b"\0\x02I").remove(0);
     let slot = [item[3], item[4] & 0xfc, 0, 0, 0];
     db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
-    let chore = &db.bucket.0.records[&b"\0\x01W\0\0\0\0\0\0\x02X"[..]];
-    assert_eq!(chore, r#"{"from":[],"ttl_attributes":[]}"#);
+    let task = &db.bucket.0.records[&b"\0\x01W\0\0\0\0\0\0\x02X"[..]];
+    assert_eq!(task, r#"{"from":[],"ttl_attributes":[]}"#);
     assert_eq!(db.bucket.0.records[&b"\0\x01O\0\0\0\0\0\0\x02"[..]], "Orders");
     wait(&mut db, 0);
     assert_eq!(
