@@ -41,6 +41,17 @@ pub(crate) enum Mode {
     Write,
 }
 
+impl Mode {
+    /// The mode of a read with this value of `ConsistentRead`.
+    pub(crate) fn of_read(is_consistent: bool) -> Self {
+        if is_consistent {
+            Self::ConsistentRead
+        } else {
+            Self::EventualRead
+        }
+    }
+}
+
 /// Declares an enum of commands, and implements [`Command`] for it by delegating to the variants.
 macro_rules! commands {
     ($(#[$meta:meta])* $name:ident { $($variant:ident($command:ty),)* }) => {

@@ -20,15 +20,6 @@ use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
 use crate::protocol::error::Result;
 use crate::value::Value;
 
-/// The functions that are conditions, and how many operands they take.
-const TESTS: [(Test, usize); 5] = [
-    (Test::Exists, 1),
-    (Test::NotExists, 1),
-    (Test::HasType, 2),
-    (Test::BeginsWith, 2),
-    (Test::Contains, 2),
-];
-
 pub(super) struct Compiler<'a, 'request> {
     member: &'static str,
     placeholders: &'a mut Placeholders<'request>,
@@ -196,7 +187,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
             "if_not_exists" => (FormulaTerm::IfNotExists, None),
             "list_append" if is_nested => return Err(messages::misplaced_function(name)),
             "list_append" => (FormulaTerm::ListAppend, Some("L")),
-            _ if name == "size" || TESTS.iter().any(|(test, _)| test.name() == name) => {
+            _ if name == "size" || Test::FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
                 return Err(messages::foreign_function("an update", name));
             }
             _ => return Err(messages::unknown_function(name)),
@@ -247,7 +238,7 @@ fn index(digits: &Token<'_>) -> Result<u32> {
 
 /// The test that a function in a condition stands for; `None` for `size`.
 fn condition_function(name: &str, operands: usize, is_condition: bool) -> Result<Option<Test>> {
-    let (test, wanted) = match TESTS.into_iter().find(|(test, _)| test.name() == name) {
+    let (test, wanted) = match Test::FUNCTIONS.into_iter().find(|(test, _)| test.name() == name) {
         Some((test, wanted)) => (Some(test), wanted),
         None if name == "size" => (None, 1),
         None if matches!(name, "if_not_exists" | "list_append") => {

@@ -67,6 +67,15 @@ impl Operand {
 }
 
 impl Test {
+    /// The tests that are written as functions, and how many operands each takes.
+    pub(crate) const FUNCTIONS: [(Self, usize); 5] = [
+        (Self::Exists, 1),
+        (Self::NotExists, 1),
+        (Self::HasType, 2),
+        (Self::BeginsWith, 2),
+        (Self::Contains, 2),
+    ];
+
     /// The name as an expression spells it.
     pub(crate) fn name(self) -> &'static str {
         match self {

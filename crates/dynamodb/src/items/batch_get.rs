@@ -8,7 +8,7 @@ use torc_txn::groups::Plan;
 use crate::command::{Command, Mode};
 use crate::expression::{Expressions, Projection, RequestKind};
 use crate::items::capacity::{ReturnCapacity, read_units};
-use crate::items::get::{self, Fetched, fetch};
+use crate::items::get::{Fetched, fetch};
 use crate::items::table_name::TableName;
 use crate::items::usage::Usage;
 use crate::items::{keys, messages};
@@ -115,7 +115,7 @@ impl Command for BatchGet {
     }
 
     fn mode(&self) -> Mode {
-        get::mode(self.parts.iter().any(TableReads::is_consistent))
+        Mode::of_read(self.parts.iter().any(TableReads::is_consistent))
     }
 
     async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {

@@ -77,21 +77,13 @@ pub(crate) async fn fetch(bucket: &Bucket, name: &Name, projection: Option<&Proj
     Ok(Fetched { size, item })
 }
 
-pub(super) fn mode(is_consistent: bool) -> Mode {
-    if is_consistent {
-        Mode::ConsistentRead
-    } else {
-        Mode::EventualRead
-    }
-}
-
 impl Command for Get {
     fn needs(&self) -> Vec<Need> {
         vec![self.read.table.need(Access::Read)]
     }
 
     fn mode(&self) -> Mode {
-        mode(self.is_consistent)
+        Mode::of_read(self.is_consistent)
     }
 
     async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {

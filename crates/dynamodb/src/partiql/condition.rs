@@ -7,15 +7,6 @@ use crate::protocol::error::{Error, Result};
 use crate::value::Value;
 use crate::value::messages::Wording;
 
-/// The functions that are conditions, and how many operands they take.
-const FUNCTIONS: [(Test, usize); 5] = [
-    (Test::Exists, 1),
-    (Test::NotExists, 1),
-    (Test::HasType, 2),
-    (Test::BeginsWith, 2),
-    (Test::Contains, 2),
-];
-
 pub(super) fn compile(node: &Node) -> Result<Condition> {
     let mut builder = Builder::default();
     builder.condition(node)?;
@@ -57,7 +48,7 @@ impl Builder {
                 vec![self.operand(operand)?, self.constant(type_of(name)?)],
             ),
             Kind::Call(name, operands) if name != "size" => {
-                let function = FUNCTIONS.into_iter().find(|(test, _)| test.name() == name);
+                let function = Test::FUNCTIONS.into_iter().find(|(test, _)| test.name() == name);
                 let (test, count) = function.ok_or_else(|| messages::unknown_function(name, node.at))?;
                 if operands.len() != count {
                     return Err(expression_messages::operand_count(name, operands.len()));
@@ -100,7 +91,7 @@ impl Builder {
                 [_] => Err(expression_messages::path_required(name)),
                 _ => Err(expression_messages::operand_count(name, operands.len())),
             },
-            Kind::Call(name, _) if FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
+            Kind::Call(name, _) if Test::FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
                 Err(expression_messages::misplaced_function(name))
             }
             Kind::Call(name, _) => Err(messages::unknown_function(name, node.at)),

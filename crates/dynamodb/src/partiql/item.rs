@@ -126,7 +126,7 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
         return None;
     };
     // A removed element of a list shows as the one that has taken its place.
-    let modified = Projection::new(update.targets().cloned().collect()).of(if is_new { &new } else { &old });
+    let modified = update.touched(if is_new { &new } else { &old });
     (!modified.is_empty()).then(|| StoredItem::new(&modified))
 }
 

@@ -83,11 +83,7 @@ impl PageRequest {
     }
 
     pub(super) fn mode(&self) -> Mode {
-        if self.is_consistent {
-            Mode::ConsistentRead
-        } else {
-            Mode::EventualRead
-        }
+        Mode::of_read(self.is_consistent)
     }
 
     /// The table or index to read, without the checks of [`Self::source`]. This is for routing, where the schema may be

@@ -28,7 +28,7 @@ pub(crate) fn fits(index: &Index, item: &Item) -> bool {
 }
 
 /// The first key attribute whose value is invalid. Missing attributes are ignored.
-pub(crate) fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<BadKey<'a>> {
+pub(crate) fn first_bad_key<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<BadKey<'a>> {
     for (half, bytes_max) in [
         (&keys.partition, PARTITION_KEY_BYTES_MAX),
         (&keys.sort, SORT_KEY_BYTES_MAX),
