@@ -1,38 +1,30 @@
-//! From the text of one expression to what the leader evaluates. Errors come in AWS's order: size, syntax, reserved
-//! words; then the first that a walk meets which visits operands before their operator; overlaps; the operator count.
+//! Compiles the text of one expression to the form that the leader evaluates. Errors are reported in AWS's order: size,
+//! syntax, reserved words, the first error of a walk that visits operands before their operator, overlapping paths, and
+//! last the number of operators.
 
 use std::collections::BTreeMap;
 
-use super::condition::{self, Condition, Operand, Term, Test};
-use super::key_condition::KeyCondition;
-use super::operands::check_types;
-use super::parser::{Node, Parsed, Parser};
-use super::path::{Path, Step, check_disjoint};
-use super::placeholders::Placeholders;
-use super::projection::Projection;
-use super::reserved::is_reserved;
-use super::tokens::{Kind, Token};
-use super::update::{Action, Piece, Update};
-use super::{CONDITION, FILTER, KEY_CONDITION};
-use crate::error::Result;
+use crate::expression::condition::{self, Condition, Operand, Term, Test};
+use crate::expression::key_condition::KeyCondition;
+use crate::expression::messages;
+use crate::expression::operands::check_types;
+use crate::expression::parameters::{CONDITION, FILTER, KEY_CONDITION};
+use crate::expression::parser::{Node, Parsed, Parser};
+use crate::expression::path::{Path, Step, check_disjoint};
+use crate::expression::placeholders::Placeholders;
+use crate::expression::projection::Projection;
+use crate::expression::reserved::is_reserved;
+use crate::expression::tokens::{Kind, Token};
+use crate::expression::update::{FormulaTerm, Update, UpdateAction};
 use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
-use crate::messages::expressions as messages;
+use crate::protocol::error::Result;
 use crate::value::Value;
-
-/// The functions that are conditions, and how many operands they take.
-const TESTS: [(Test, usize); 5] = [
-    (Test::Exists, 1),
-    (Test::NotExists, 1),
-    (Test::HasType, 2),
-    (Test::BeginsWith, 2),
-    (Test::Contains, 2),
-];
 
 pub(super) struct Compiler<'a, 'request> {
     member: &'static str,
     placeholders: &'a mut Placeholders<'request>,
     constants: Vec<Value>,
-    /// Among the constants, by placeholder.
+    /// The position in `constants` of each value placeholder that has been used.
     positions: BTreeMap<&'a str, usize>,
 }
 
@@ -99,8 +91,8 @@ impl<'a, 'request> Compiler<'a, 'request> {
         let (mut stack, mut actions, mut sections) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(node) = nodes.next() {
             match node {
-                Node::Path(elements) => stack.push(vec![Piece::Path(self.path(&elements)?)]),
-                Node::Value(placeholder) => stack.push(vec![Piece::Constant(self.constant(placeholder)?)]),
+                Node::Path(elements) => stack.push(vec![FormulaTerm::Path(self.path(&elements)?)]),
+                Node::Value(placeholder) => stack.push(vec![FormulaTerm::Constant(self.constant(placeholder)?)]),
                 Node::Call { name, operands, .. } => {
                     let is_nested = !matches!(nodes.peek(), Some(Node::Action(_)));
                     let formula = self.formula(name, last(&mut stack, operands), is_nested)?;
@@ -115,7 +107,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
             }
         }
         if actions.iter().any(|(_, action)| action.is_err()) {
-            // An overlap comes before a wrong operand of ADD or DELETE.
+            // AWS reports overlapping paths before a wrong operand of ADD or DELETE.
             check_disjoint(actions.iter().map(|(target, _)| target))?;
         }
         let actions = actions.into_iter().map(|(target, action)| Ok((target, action?)));
@@ -188,14 +180,14 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Term::checked(test, operands, &self.constants, self.placeholders.wording)
     }
 
-    fn formula(&self, name: &str, operands: Vec<Vec<Piece>>, is_nested: bool) -> Result<Vec<Piece>> {
+    fn formula(&self, name: &str, operands: Vec<Vec<FormulaTerm>>, is_nested: bool) -> Result<Vec<FormulaTerm>> {
         let (operator, wanted) = match name {
-            "+" => (Piece::Plus, Some("N")),
-            "-" => (Piece::Minus, Some("N")),
-            "if_not_exists" => (Piece::IfNotExists, None),
+            "+" => (FormulaTerm::Plus, Some("N")),
+            "-" => (FormulaTerm::Minus, Some("N")),
+            "if_not_exists" => (FormulaTerm::IfNotExists, None),
             "list_append" if is_nested => return Err(messages::misplaced_function(name)),
-            "list_append" => (Piece::ListAppend, Some("L")),
-            _ if name == "size" || TESTS.iter().any(|(test, _)| test.name() == name) => {
+            "list_append" => (FormulaTerm::ListAppend, Some("L")),
+            _ if name == "size" || Test::FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
                 return Err(messages::foreign_function("an update", name));
             }
             _ => return Err(messages::unknown_function(name)),
@@ -203,38 +195,38 @@ impl<'a, 'request> Compiler<'a, 'request> {
         if operands.len() != 2 {
             return Err(messages::operand_count(name, operands.len()));
         }
-        if operator == Piece::IfNotExists && !matches!(operands[0][..], [Piece::Path(_)]) {
+        if operator == FormulaTerm::IfNotExists && !matches!(operands[0][..], [FormulaTerm::Path(_)]) {
             return Err(messages::path_required(name));
         }
         for operand in &operands {
-            if let (&[Piece::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
+            if let (&[FormulaTerm::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
                 check_types(name, &[Operand::Constant(position)], &self.constants, &[wanted])?;
             }
         }
         Ok(operands.into_iter().flatten().chain([operator]).collect())
     }
 
-    /// The operands are the target and, unless it is `REMOVE`, a value.
-    fn action(&self, section: &str, operands: Vec<Vec<Piece>>) -> (Path, Result<Action>) {
-        let mut pieces = operands.into_iter().flatten();
-        let Some(Piece::Path(target)) = pieces.next() else {
+    /// Compiles one action of an update. Its operands are the target and, unless it is `REMOVE`, a value.
+    fn action(&self, section: &str, operands: Vec<Vec<FormulaTerm>>) -> (Path, Result<UpdateAction>) {
+        let mut terms = operands.into_iter().flatten();
+        let Some(FormulaTerm::Path(target)) = terms.next() else {
             unreachable!("the grammar begins an action with a path");
         };
-        let formula: Vec<_> = pieces.collect();
+        let formula: Vec<_> = terms.collect();
         let action = match (section, formula.as_slice()) {
-            ("ADD" | "DELETE", &[Piece::Constant(position)]) => match (section, &self.constants[position]) {
-                ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Add(position),
-                (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Delete(position),
+            ("ADD" | "DELETE", &[FormulaTerm::Constant(position)]) => match (section, &self.constants[position]) {
+                ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => UpdateAction::Add(position),
+                (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => UpdateAction::Delete(position),
                 (_, value) => return (target, Err(messages::action_type(section, value))),
             },
-            (_, []) => Action::Remove,
-            _ => Action::Set(formula),
+            (_, []) => UpdateAction::Remove,
+            _ => UpdateAction::Set(formula),
         };
         (target, Ok(action))
     }
 }
 
-/// The parser has put the operands of a node before it.
+/// Pops the operands of a node, which the parser has put before it.
 fn last<T>(stack: &mut Vec<T>, count: usize) -> Vec<T> {
     stack.split_off(stack.len() - count)
 }
@@ -244,9 +236,9 @@ fn index(digits: &Token<'_>) -> Result<u32> {
     index.ok_or_else(|| messages::index_out_of_range(digits.text))
 }
 
-/// The test that a function is; `None` for `size`.
+/// The test that a function in a condition stands for; `None` for `size`.
 fn condition_function(name: &str, operands: usize, is_condition: bool) -> Result<Option<Test>> {
-    let (test, wanted) = match TESTS.into_iter().find(|(test, _)| test.name() == name) {
+    let (test, wanted) = match Test::FUNCTIONS.into_iter().find(|(test, _)| test.name() == name) {
         Some((test, wanted)) => (Some(test), wanted),
         None if name == "size" => (None, 1),
         None if matches!(name, "if_not_exists" | "list_append") => {

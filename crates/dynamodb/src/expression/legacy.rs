@@ -1,45 +1,46 @@
-//! The parameters that came before expressions. They have their own checks, and their names are never paths.
+//! The legacy conditional parameters, such as `Expected` and `AttributesToGet`, which predate expressions. They have
+//! their own checks, and their attribute names are never parsed as paths.
 
 use std::collections::BTreeSet;
 
-use super::condition::{Condition, Operand, Term, Test};
-use super::key_condition::{KeyCondition, KeyTest};
-use super::path::Path;
-use super::projection::Projection;
-use super::update::{Action, Piece, Update};
-use super::{Expressions, Form};
-use crate::error::Result;
-use crate::json::Json;
+use crate::expression::condition::{Condition, Operand, Term, Test};
+use crate::expression::key_condition::{KeyCondition, KeyTest};
+use crate::expression::messages;
+use crate::expression::parameters::{Expressions, RequestKind};
+use crate::expression::path::Path;
+use crate::expression::projection::Projection;
+use crate::expression::update::{FormulaTerm, Update, UpdateAction};
 use crate::limits::{KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX};
-use crate::messages::expressions as messages;
-use crate::messages::invalid_parameter;
-use crate::messages::values::empty_name;
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::messages::invalid_parameter;
 use crate::value::Value;
+use crate::value::messages::empty_name;
 
 /// One attribute's entry in `Expected`, a filter or `KeyConditions`.
 struct Comparison {
     test: Test,
-    /// `NOT_CONTAINS`.
+    /// True only for `NOT_CONTAINS`.
     is_negated: bool,
     values: Vec<Value>,
 }
 
-/// All but `KeyConditions`, which AWS checks last.
-pub(super) fn read(request: &Json<'_>, form: Form) -> Result<Expressions> {
+/// Reads all legacy parameters but `KeyConditions`, which AWS checks last.
+pub(super) fn read(request: &Json<'_>, kind: RequestKind) -> Result<Expressions> {
     let mut all = Expressions::default();
-    if form == Form::Update {
+    if kind == RequestKind::Update {
         all.update = request.has("AttributeUpdates").then(|| update(request)).transpose()?;
     }
-    if matches!(form, Form::Get | Form::Scan) {
+    if matches!(kind, RequestKind::Get | RequestKind::Scan) {
         all.projection = projection(request)?;
     }
-    all.condition = match form {
-        Form::Get => None,
-        Form::Write | Form::Update => condition(request, "Expected", expectation)?,
-        Form::Query => condition(request, "QueryFilter", |_, json| comparison(json))?,
-        Form::Scan => condition(request, "ScanFilter", |_, json| comparison(json))?,
+    all.condition = match kind {
+        RequestKind::Get => None,
+        RequestKind::Write | RequestKind::Update => condition(request, "Expected", expectation)?,
+        RequestKind::Query => condition(request, "QueryFilter", |_, json| comparison(json))?,
+        RequestKind::Scan => condition(request, "ScanFilter", |_, json| comparison(json))?,
     };
-    if form == Form::Query {
+    if kind == RequestKind::Query {
         all.projection = projection(request)?;
     }
     Ok(all)
@@ -59,7 +60,8 @@ pub(super) fn key_condition(request: &Json<'_>) -> Result<KeyCondition> {
     tests.collect::<Result<_>>().map(KeyCondition)
 }
 
-/// Without those that are null. Of two with one name the last counts, as everywhere in a request.
+/// The entries of a map in the request, without those that are null. If a name is repeated, its last entry counts, as
+/// everywhere in a request.
 fn entries<'a, 'body>(request: &'a Json<'body>, member: &str) -> Vec<(&'a str, &'a Json<'body>)> {
     let mut seen = BTreeSet::new();
     let all = request.map(member).unwrap_or_default().iter().rev();
@@ -109,12 +111,12 @@ fn update(request: &Json<'_>) -> Result<Update> {
         let is_set = matches!(value, Some(Value::Ss(_) | Value::Ns(_) | Value::Bs(_)));
         let position = constants.len();
         let action = match (json.text("Action").unwrap_or("PUT"), &value) {
-            ("DELETE", None) => Action::Remove,
+            ("DELETE", None) => UpdateAction::Remove,
             (_, None) => return Err(messages::action_without_value()),
-            ("PUT", _) => Action::Set(vec![Piece::Constant(position)]),
-            ("DELETE", _) if is_set => Action::Delete(position),
+            ("PUT", _) => UpdateAction::Set(vec![FormulaTerm::Constant(position)]),
+            ("DELETE", _) if is_set => UpdateAction::Delete(position),
             ("DELETE", Some(value)) => return Err(messages::legacy_action_type("DELETE action with value", value)),
-            ("ADD", Some(value)) if is_set || matches!(value, Value::N(_) | Value::L(_)) => Action::Add(position),
+            ("ADD", Some(value)) if is_set || matches!(value, Value::N(_) | Value::L(_)) => UpdateAction::Add(position),
             (action, Some(value)) => return Err(messages::legacy_action_type(&format!("{action} action"), value)),
         };
         actions.push((path(name)?, action));
@@ -159,7 +161,7 @@ fn condition(
     }
 }
 
-/// An entry of `Expected` has a comparison, or else `Value` and `Exists`.
+/// Reads an entry of `Expected`, which has either a comparison, or `Value` and `Exists`.
 fn expectation(name: &str, json: &Json<'_>) -> Result<Comparison> {
     let (value, has_list, exists) = (json.get("Value"), json.has("AttributeValueList"), json.bool("Exists"));
     if value.is_some() && has_list {

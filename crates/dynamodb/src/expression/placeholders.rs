@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::Form;
-use super::tokens::word_length;
-use crate::error::Result;
-use crate::json::Json;
+use crate::expression::messages;
+use crate::expression::parameters::RequestKind;
+use crate::expression::tokens::word_length;
 use crate::limits::{PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
-use crate::messages::expressions as messages;
-use crate::messages::values::{Wording, empty_name};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
 use crate::value::Value;
+use crate::value::messages::{Wording, empty_name};
 
 pub(super) const NAMES: &str = "ExpressionAttributeNames";
 pub(super) const VALUES: &str = "ExpressionAttributeValues";
@@ -25,13 +25,14 @@ pub(super) struct Placeholders<'a> {
     pub wording: Wording,
     names: Entries<'a, &'a str>,
     values: Entries<'a, Value>,
-    /// Every path has its own copy of its names.
+    /// The bytes of names from their second use on. They are limited, because every path holds its own copy of its
+    /// names.
     repeated_name_bytes: usize,
 }
 
 impl<'a> Placeholders<'a> {
-    pub(super) fn read(request: &'a Json<'_>, form: Form) -> Result<Self> {
-        let wording = if form == Form::Scan {
+    pub(super) fn read(request: &'a Json<'_>, kind: RequestKind) -> Result<Self> {
+        let wording = if kind == RequestKind::Scan {
             Wording::Older
         } else {
             Wording::Newer
@@ -40,8 +41,8 @@ impl<'a> Placeholders<'a> {
             let name = json.as_text().filter(|name| !name.is_empty());
             name.ok_or_else(|| messages::invalid_placeholder(NAMES, key, empty_name()))
         })?;
-        let values = match form {
-            Form::Get => Entries::new(),
+        let values = match kind {
+            RequestKind::Get => Entries::new(),
             _ => entries(request, VALUES, wording, |key, json| {
                 Value::from_json_in(json, wording).map_err(|error| match wording {
                     Wording::Older => messages::invalid_placeholder(VALUES, key, error),
@@ -90,7 +91,7 @@ impl<'a> Placeholders<'a> {
     }
 }
 
-/// All keys are checked before any content.
+/// Reads one map of placeholders. All its keys are checked before any of its values.
 fn entries<'a, 'body, T>(
     request: &'a Json<'body>,
     member: &str,

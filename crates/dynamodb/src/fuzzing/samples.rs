@@ -1,4 +1,4 @@
-//! A pool with tables and items, and valid requests of every operation to it.
+//! A bucket with tables and items, and valid requests of every operation to it.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -8,7 +8,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use torc_txn::{Job, Name};
 
-use crate::{Caller, InMemory, Response};
+use crate::dispatch::memory::InMemory;
+use crate::dispatch::response::Response;
+use crate::protocol::caller::Caller;
 
 pub(super) const CALLER: Caller<'static> = Caller {
     access_key: "key",
@@ -19,7 +21,7 @@ pub(super) const CALLER: Caller<'static> = Caller {
     visible: None,
 };
 
-/// What the names of the database's answers to the last calls begin with.
+/// The prefix of the records in which the database stores its answers to recent calls.
 const ANSWERS: &[u8] = b"\0\0A";
 
 #[derive(Deserialize)]
@@ -29,29 +31,29 @@ pub(super) struct Sample {
 }
 
 pub(super) struct Samples {
-    /// Each succeeds on the pool as it is at first.
+    /// Requests of which each succeeds on the initial bucket.
     pub requests: Vec<Sample>,
-    /// Each with the index of its request.
+    /// The jobs that the requests compile to, each with the index of its request.
     pub jobs: Vec<(usize, Job)>,
-    /// The index of a request, and the pointer to a string in it.
+    /// Every string in any request, as the request's index and a JSON pointer.
     pub texts: Vec<(usize, String)>,
-    /// Every value in any request, with the last step to it.
+    /// Every value in any request, with the last step of its JSON pointer.
     pub parts: Vec<(String, Value)>,
     records: BTreeMap<Name, Bytes>,
 }
 
 pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
     let read = |text| serde_json::from_str::<Vec<Sample>>(text).expect("the samples are JSON");
-    let mut pool = InMemory::default();
+    let mut bucket = InMemory::default();
     for Sample { operation, body } in read(include_str!("setup.json")) {
-        let response = send(&mut pool, &operation, body.to_string().as_bytes());
+        let response = send(&mut bucket, &operation, body.to_string().as_bytes());
         assert_eq!(
             response.status,
             200,
             "{operation}: {}",
             String::from_utf8_lossy(&response.body)
         );
-        pool.0.sweep();
+        bucket.0.sweep();
     }
     let requests = read(include_str!("requests.json"));
     let (mut jobs, mut texts, mut parts) = (Vec::new(), Vec::new(), Vec::new());
@@ -68,21 +70,21 @@ pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
         jobs,
         texts,
         parts,
-        records: (pool.0.records.into_iter())
+        records: (bucket.0.records.into_iter())
             .filter(|(name, _)| !name.starts_with(ANSWERS))
             .collect(),
     }
 });
 
-pub(super) fn pool() -> InMemory {
-    let mut pool = InMemory::default();
-    pool.0.records = SAMPLES.records.clone();
-    pool
+pub(super) fn bucket() -> InMemory {
+    let mut bucket = InMemory::default();
+    bucket.0.records = SAMPLES.records.clone();
+    bucket
 }
 
-/// Without the database's own, such as its answers to the last calls.
-pub(super) fn records(pool: &InMemory) -> BTreeMap<Name, Bytes> {
-    let mut records = pool.0.records.clone();
+/// The bucket's records without the database's own, such as its answers to recent calls.
+pub(super) fn records(bucket: &InMemory) -> BTreeMap<Name, Bytes> {
+    let mut records = bucket.0.records.clone();
     records.split_off(&[0, 1][..])
 }
 
@@ -90,11 +92,11 @@ pub(super) fn target(operation: &str) -> String {
     format!("DynamoDB_20120810.{operation}")
 }
 
-pub(super) fn send(pool: &mut InMemory, operation: &str, body: &[u8]) -> Response {
-    pool.request(&target(operation), body, &CALLER)
+pub(super) fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> Response {
+    bucket.request(&target(operation), body, &CALLER)
 }
 
-/// To the value itself, and to all in it.
+/// JSON pointers to the value itself, and to everything in it.
 pub(super) fn pointers(json: &Value) -> Vec<String> {
     let children: Vec<(String, &Value)> = match json {
         Value::Object(members) => (members.iter())
@@ -114,7 +116,7 @@ pub(super) fn last_step(pointer: &str) -> &str {
     pointer.rsplit('/').next().unwrap_or_default()
 }
 
-/// Otherwise most edited expressions would fail for them alone.
+/// Removes unused placeholders, for which most edited expressions would otherwise fail.
 pub(super) fn drop_unused_placeholders(json: &mut Value) {
     let Value::Object(members) = json else {
         return json

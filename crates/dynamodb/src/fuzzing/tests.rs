@@ -1,8 +1,8 @@
 //! The fuzz targets on seeded bytes, and the golden bytes of the samples.
 
-use super::samples::{self, SAMPLES};
-use crate::Operation;
-use crate::caller::fingerprint;
+use crate::dispatch::operations::Operation;
+use crate::fuzzing::samples::{self, SAMPLES};
+use crate::protocol::fingerprint::fingerprint;
 
 const SEEDS: u64 = 300;
 
@@ -41,7 +41,7 @@ fn edited_jobs_cause_no_panic() {
 #[test]
 fn damaged_records_cause_no_panic() {
     survives(super::record);
-    // A table's counts at the highest number.
+    // This input sets a table's counts to the highest number.
     super::record(b"\x64\xec\xc5\x03\x9b\xc0");
 }
 
@@ -50,7 +50,7 @@ fn every_operation_has_samples_and_they_succeed() {
     let mut failures = Vec::new();
     for sample in &SAMPLES.requests {
         let response = samples::send(
-            &mut samples::pool(),
+            &mut samples::bucket(),
             &sample.operation,
             sample.body.to_string().as_bytes(),
         );
@@ -65,7 +65,7 @@ fn every_operation_has_samples_and_they_succeed() {
     }
 }
 
-/// Each title on a line, and below it the bytes, escaped.
+/// Compares entries with a golden file, which has each title on a line and the escaped bytes below it.
 #[track_caller]
 fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u8])>) {
     let mut text = String::new();
@@ -87,10 +87,10 @@ fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u
     );
 }
 
-/// Nodes of two releases serve side by side during an upgrade.
+/// Jobs must keep their encoding, because nodes of two releases serve side by side during an upgrade.
 #[test]
 fn jobs_keep_their_bytes() {
-    let inventory = crate::inventory(None).job;
+    let inventory = crate::dispatch::job::inventory(None).job;
     let jobs = (SAMPLES.jobs.iter()).map(|(index, job)| (SAMPLES.requests[*index].operation.clone(), job));
     let jobs = jobs.chain([("inventory".into(), &inventory)]);
     assert_golden(
@@ -101,7 +101,7 @@ fn jobs_keep_their_bytes() {
 
 #[test]
 fn records_keep_their_names_and_their_bytes() {
-    let records = samples::pool().0.records;
+    let records = samples::bucket().0.records;
     let hexadecimal = |name: &[u8]| name.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_golden(
         include_str!("records.golden"),

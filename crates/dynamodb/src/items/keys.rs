@@ -2,38 +2,28 @@
 
 use torc_txn::Name;
 
-use crate::error::{Error, Result};
-use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use crate::messages::items as messages;
-use crate::names::{Hash, Place};
-use crate::schema::{Index, KeyAttribute, Keys, Table};
+use crate::items::messages;
+use crate::limits::PARTITION_KEY_BYTES_MAX;
+use crate::protocol::error::{Error, Result};
+use crate::storage::key_check::{BadKey, KeyFault, first_bad_key};
+use crate::storage::names::{Hash, HashPrefix};
+use crate::storage::schema::{Index, KeyAttribute, Table};
 use crate::value::{Item, Value};
 
-/// Why a value can't be a key.
-#[derive(Clone, Copy)]
-enum Fault<'a> {
-    Type(&'a Value),
-    Empty,
-    /// With the attributes before it in its half of the key.
-    Length {
-        bytes: usize,
-        bytes_max: usize,
-    },
-}
-
-/// Where the values of an index's keys come from. AWS has other texts for each.
+/// Where the values of an index's keys come from. AWS words its errors differently for each origin.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum ValueOrigin {
     Item,
-    /// An item that is restored. Global indexes leave it out if it does not fit.
+    /// An item that is restored. A global index leaves it out if its value is invalid as the index's key.
     Backup,
-    /// The values that an update sets as they are.
+    /// The constants that an update assigns directly.
     Constants,
     /// The result of an update.
     Update,
 }
 
-/// A `Key` for a job. One that no schema allows gives way to a short one, which [`name_of_key`] refuses alike.
+/// Bounds the size of a `Key` before it goes into a job. A key that no schema allows is replaced with a short one,
+/// which [`name_of_key`] refuses with the same error.
 pub(super) fn bounded(key: Item) -> Item {
     if key.len() > 2 || key.values().any(|value| value.scalar().is_none()) {
         return Item::new();
@@ -46,7 +36,7 @@ pub(super) fn bounded(key: Item) -> Item {
     key.into_iter().map(|(name, value)| (name, cut(value))).collect()
 }
 
-/// The name of the item that a `Key` names.
+/// Checks a `Key` against the schema, and returns the name of its item's record.
 pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
     let is_given = |own: &KeyAttribute| key.get(&own.name).and_then(Value::scalar) == Some(own.scalar);
     if key.len() != table.keys.all().count() || !table.keys.all().all(is_given) {
@@ -55,14 +45,14 @@ pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
     name_of_item(table, key)
 }
 
-/// The name of an item that is to be put.
+/// Checks the table keys and index keys of an item that is to be put, and returns the name of its record.
 pub(super) fn name_of_new_item(table: &Table, item: &Item) -> Result<Name> {
     let name = name_of_item(table, item)?;
-    check_indexes(&table.indexes, Source::Item, |name| item.get(name))?;
+    check_indexes(&table.indexes, ValueOrigin::Item, |name| item.get(name))?;
     Ok(name)
 }
 
-/// The name of an item, whatever it has beside its key.
+/// Checks only the table keys of an item, and returns the name of its record.
 pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     for key in table.keys.all() {
         let value = item.get(&key.name).ok_or_else(|| messages::missing_key(key))?;
@@ -70,66 +60,44 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
             return Err(messages::key_type(key, value));
         }
     }
-    match fault(&table.keys, |name| item.get(name)) {
+    match first_bad_key(&table.keys, |name| item.get(name)) {
         None => table.item_name(item).ok_or_else(messages::key_mismatch),
-        Some((key, Fault::Empty)) => Err(messages::empty_key(key)),
-        Some((key, _)) if table.keys.partition.contains(key) => Err(messages::partition_key_too_long()),
+        Some(BadKey {
+            key,
+            fault: KeyFault::Empty,
+        }) => Err(messages::empty_key(key)),
+        Some(BadKey { key, .. }) if table.keys.partition.contains(key) => Err(messages::partition_key_too_long()),
         Some(_) => Err(messages::sort_key_too_long()),
     }
 }
 
-/// The place of an item or a key, for [`Task::place`](crate::job::Task::place).
-pub(crate) fn place(table: &Table, item: &Item) -> Place {
+/// The hash prefix of an item or a key, for [`Command::hash_prefix`](crate::command::Command::hash_prefix).
+pub(crate) fn hash_prefix(table: &Table, item: &Item) -> HashPrefix {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
-    Hash::of(table.salt, values).place()
+    Hash::of(table.salt, values).hash_prefix()
 }
 
-/// True if none of the item's values is unfit for a key of this index.
-pub(super) fn fits(index: &Index, item: &Item) -> bool {
-    fault(&index.keys, |name| item.get(name)).is_none()
-}
-
-/// Checks the values that there are for the keys of these indexes. The error names the first index by the alphabet.
+/// Checks those keys of the indexes for which there are values. The error names the alphabetically first index that has
+/// an invalid key.
 pub(super) fn check_indexes<'a>(
     indexes: impl IntoIterator<Item = &'a Index>,
-    source: Source,
+    origin: ValueOrigin,
     value: impl Fn(&str) -> Option<&'a Value>,
 ) -> Result<()> {
-    let faults = (indexes.into_iter()).filter_map(|index| Some((index, fault(&index.keys, &value)?)));
+    let faults = (indexes.into_iter()).filter_map(|index| Some((index, first_bad_key(&index.keys, &value)?)));
     match faults.min_by_key(|(index, _)| &index.name) {
-        Some((index, (key, fault))) => Err(index_error(index, key, fault, source)),
+        Some((index, BadKey { key, fault })) => Err(index_error(index, key, fault, origin)),
         None => Ok(()),
     }
 }
 
-fn index_error(index: &Index, key: &KeyAttribute, fault: Fault<'_>, source: Source) -> Error {
-    match (fault, source) {
-        (Fault::Empty, Source::Item | Source::Backup) => messages::empty_index_key(index, key),
-        (Fault::Empty, _) => messages::index_key_emptied(key),
-        (Fault::Type(_), Source::Update) => messages::index_key_updated_to_type(),
-        (Fault::Type(value), _) => messages::index_key_type(index, key, value),
-        (Fault::Length { .. }, Source::Update) => messages::index_key_updated_too_long(),
-        (Fault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
+fn index_error(index: &Index, key: &KeyAttribute, fault: KeyFault<'_>, origin: ValueOrigin) -> Error {
+    match (fault, origin) {
+        (KeyFault::Empty, ValueOrigin::Item | ValueOrigin::Backup) => messages::empty_index_key(index, key),
+        (KeyFault::Empty, _) => messages::index_key_emptied(key),
+        (KeyFault::Type(_), ValueOrigin::Update) => messages::index_key_updated_to_type(),
+        (KeyFault::Type(value), _) => messages::index_key_type(index, key, value),
+        (KeyFault::Length { .. }, ValueOrigin::Update) => messages::index_key_updated_too_long(),
+        (KeyFault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
     }
-}
-
-/// The first fault. A missing attribute is none.
-fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<(&'a KeyAttribute, Fault<'a>)> {
-    for (half, bytes_max) in [
-        (&keys.partition, PARTITION_KEY_BYTES_MAX),
-        (&keys.sort, SORT_KEY_BYTES_MAX),
-    ] {
-        let mut bytes = 0;
-        for (key, value) in half.iter().filter_map(|key| Some((key, value(&key.name)?))) {
-            bytes += value.size();
-            if value.scalar() != Some(key.scalar) {
-                return Some((key, Fault::Type(value)));
-            } else if value.size() == 0 {
-                return Some((key, Fault::Empty));
-            } else if bytes > bytes_max {
-                return Some((key, Fault::Length { bytes, bytes_max }));
-            }
-        }
-    }
-    None
 }

@@ -3,37 +3,45 @@
 mod action;
 mod batch_get;
 mod batch_write;
+pub(crate) mod capacity;
 mod get;
 pub(crate) mod keys;
+pub(crate) mod messages;
 mod single;
 mod table_name;
 pub(crate) mod transact;
 mod usage;
 pub(crate) mod write;
 
-pub(crate) use action::{Action, Failure, Write, Written};
-pub(crate) use batch_write::Unprocessed;
-pub(crate) use get::{Read, fetch};
+pub(crate) use action::{Failure, Updated, Write, WriteAction, Written};
+pub(crate) use batch_write::{Applied, Unprocessed};
+pub(crate) use get::{Fetched, Read, fetch};
 pub(crate) use table_name::TableName;
-pub(crate) use usage::{Usage, Wanted};
+pub(crate) use usage::{ReturnUsage, Usage};
 
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::json::Json;
-use crate::operations::{Compile, Compiled};
+use crate::command::{Compile, commands};
+use crate::protocol::json::Json;
 
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
-    ("GetItem", get::compile),
-    ("PutItem", single::compile_put),
-    ("UpdateItem", single::compile_update),
-    ("DeleteItem", single::compile_delete),
-    ("BatchGetItem", batch_get::compile),
-    ("BatchWriteItem", batch_write::compile),
-    ("TransactGetItems", transact::compile_reads),
-    ("TransactWriteItems", transact::compile_writes),
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("GetItem", |json, _| get::compile(json).map(Request::Get)),
+    ("PutItem", |json, _| single::compile_put(json).map(Request::Write)),
+    ("UpdateItem", |json, _| single::compile_update(json).map(Request::Write)),
+    ("DeleteItem", |json, _| single::compile_delete(json).map(Request::Write)),
+    ("BatchGetItem", |json, _| {
+        batch_get::compile(json).map(Request::BatchGet)
+    }),
+    ("BatchWriteItem", |json, _| {
+        batch_write::compile(json).map(Request::BatchWrite)
+    }),
+    ("TransactGetItems", |json, _| {
+        transact::compile_reads(json).map(Request::TransactGet)
+    }),
+    ("TransactWriteItems", |json, caller| {
+        transact::compile_writes(json, caller).map(Request::TransactWrite)
+    }),
 ];
 
-tasks! {
+commands! {
     Request {
         Get(get::Get),
         Write(single::SingleWrite),
@@ -44,13 +52,8 @@ tasks! {
     }
 }
 
-impl Request {
-    fn compiled(self) -> Result<Compiled> {
-        Ok(Compiled::Request(job::Request::Items(self)))
-    }
-}
-
-/// The items that a request puts. They travel as they are stored.
+/// The items in a request's puts. They travel in their stored form, so they don't count against the limit on other JSON
+/// values.
 pub(crate) fn put_by<'a, 'body>(request: &'a Json<'body>) -> impl Iterator<Item = &'a Json<'body>> {
     let tables = request.map("RequestItems").unwrap_or_default().iter();
     let batched = tables.flat_map(|(_, writes)| writes.as_list().unwrap_or_default());

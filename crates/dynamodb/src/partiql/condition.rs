@@ -1,21 +1,11 @@
-//! A WHERE clause as a [`Condition`].
+//! Compiles a WHERE clause to a [`Condition`].
 
-use crate::error::{Error, Result};
-use crate::expression::{Condition, Operand, Term, Test};
-use crate::messages::values::Wording;
-use crate::messages::{expressions, partiql as messages};
-use crate::partiql::literals;
+use crate::expression::{Condition, Operand, Term, Test, messages as expression_messages};
 use crate::partiql::parser::{Kind, Node};
+use crate::partiql::{literals, messages};
+use crate::protocol::error::{Error, Result};
 use crate::value::Value;
-
-/// The functions that are conditions, and how many operands they take.
-const FUNCTIONS: [(Test, usize); 5] = [
-    (Test::Exists, 1),
-    (Test::NotExists, 1),
-    (Test::HasType, 2),
-    (Test::BeginsWith, 2),
-    (Test::Contains, 2),
-];
+use crate::value::messages::Wording;
 
 pub(super) fn compile(node: &Node) -> Result<Condition> {
     let mut builder = Builder::default();
@@ -58,10 +48,10 @@ impl Builder {
                 vec![self.operand(operand)?, self.constant(type_of(name)?)],
             ),
             Kind::Call(name, operands) if name != "size" => {
-                let function = FUNCTIONS.into_iter().find(|(test, _)| test.name() == name);
+                let function = Test::FUNCTIONS.into_iter().find(|(test, _)| test.name() == name);
                 let (test, count) = function.ok_or_else(|| messages::unknown_function(name, node.at))?;
                 if operands.len() != count {
-                    return Err(expressions::operand_count(name, operands.len()));
+                    return Err(expression_messages::operand_count(name, operands.len()));
                 }
                 (test, self.operands(operands)?)
             }
@@ -98,11 +88,11 @@ impl Builder {
                         kind: Kind::Path(path), ..
                     },
                 ] => Ok(Operand::Size(path.clone())),
-                [_] => Err(expressions::path_required(name)),
-                _ => Err(expressions::operand_count(name, operands.len())),
+                [_] => Err(expression_messages::path_required(name)),
+                _ => Err(expression_messages::operand_count(name, operands.len())),
             },
-            Kind::Call(name, _) if FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
-                Err(expressions::misplaced_function(name))
+            Kind::Call(name, _) if Test::FUNCTIONS.iter().any(|(test, _)| test.name() == name) => {
+                Err(expression_messages::misplaced_function(name))
             }
             Kind::Call(name, _) => Err(messages::unknown_function(name, node.at)),
             Kind::Operation(operator, _) => Err(unsupported(operator)),

@@ -1,4 +1,4 @@
-//! From the text of a statement and its parameters to a [`Statement`]. Errors of syntax come before all others.
+//! Parses the text of a statement and its parameters into a [`Statement`]. Syntax errors are reported first.
 //! ```text
 //! SELECT * | path, … FROM table[.index] [WHERE condition] [ORDER BY key [ASC | DESC], …]
 //! INSERT INTO table VALUE item
@@ -9,16 +9,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::arn::is_name;
-use crate::error::Result;
 use crate::expression::{Path, Step};
-use crate::json::Json;
-use crate::messages::partiql as messages;
 use crate::partiql::parser::{Kind, Node, Parser};
+use crate::partiql::position::Position;
 use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
-use crate::partiql::tokens::{Position, Token};
-use crate::partiql::update::Change;
-use crate::partiql::{condition, literals, update};
+use crate::partiql::tokens::Token;
+use crate::partiql::update::{self, UpdateClause};
+use crate::partiql::{condition, literals, messages};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::table_names::is_table_name;
 use crate::value::{StoredItem, Value};
 
 const NO_PATH: &str = "Expected identifier for simple path";
@@ -33,12 +33,17 @@ struct Clauses {
 }
 
 enum VerbClause {
-    /// The columns, which are none for `*`, and the order, with `true` for DESC.
-    Select(Vec<Node>, Vec<(Node, bool)>),
+    /// The columns, of which there are none for `*`, and the terms of ORDER BY.
+    Select(Vec<Node>, Vec<OrderClause>),
     Insert(Node),
-    Update(Vec<Change>),
+    Update(Vec<UpdateClause>),
     Delete,
     Exists,
+}
+
+struct OrderClause {
+    node: Node,
+    is_descending: bool,
 }
 
 struct SourceClause {
@@ -74,7 +79,7 @@ pub(super) fn read(request: &Json<'_>) -> Result<Statement> {
         },
         condition: clauses.condition.as_ref().map(condition::compile).transpose()?,
         returning: clauses.returning,
-        shows_old: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
+        returns_old_on_failure: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
         is_consistent: request.bool("ConsistentRead") == Some(true),
     })
 }
@@ -135,7 +140,9 @@ fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
     if parser.take("order") {
         parser.expect("by", "Expected BY")?;
         while order.is_empty() || parser.take(",") {
-            order.push((parser.node()?, !parser.take("asc") && parser.take("desc")));
+            let node = parser.node()?;
+            let is_descending = !parser.take("asc") && parser.take("desc");
+            order.push(OrderClause { node, is_descending });
         }
     }
     let at = parser.position();
@@ -156,7 +163,7 @@ fn source(parser: &mut Parser<'_>) -> Result<SourceClause> {
     while parser.take(".") {
         names.push(parser.name("Invalid path dot component")?);
     }
-    // A name with a dash, but without quotes.
+    // A table name with a dash must be quoted.
     if parser.take("-") {
         return Err(messages::unexpected_source());
     }
@@ -194,7 +201,8 @@ fn changes(parser: &mut Parser<'_>) -> Result<VerbClause> {
         if is_set {
             parser.expect("=", "Expected '='")?;
         }
-        changes.push((target, is_set.then(|| parser.node()).transpose()?));
+        let value = is_set.then(|| parser.node()).transpose()?;
+        changes.push(UpdateClause { target, value });
     }
 }
 
@@ -209,19 +217,19 @@ fn returning(parser: &mut Parser<'_>) -> Result<Returning> {
     Ok(Returning { is_all, is_new })
 }
 
-/// The table and the index.
+/// The names of the table and, if there is one, of the index.
 fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<String>)> {
     match &source.names[..] {
         _ if source.has_alias => Err(messages::alias()),
         names if names.iter().any(String::is_empty) => Err(messages::empty_path_component()),
         [_, _, ..] if matches!(verb, VerbClause::Insert(_)) => Err(messages::insert_into_index(source.at)),
-        [table, index @ ..] if index.len() <= 1 && is_name(table) => Ok((table.clone(), index.first().cloned())),
+        [table, index @ ..] if index.len() <= 1 && is_table_name(table) => Ok((table.clone(), index.first().cloned())),
         [_] | [_, _] => Err(messages::table_name()),
         _ => Err(messages::source_too_long()),
     }
 }
 
-fn select(columns: Vec<Node>, order: Vec<(Node, bool)>, has_condition: bool) -> Result<Select> {
+fn select(columns: Vec<Node>, order: Vec<OrderClause>, has_condition: bool) -> Result<Select> {
     let (mut paths, mut names) = (Vec::new(), BTreeSet::new());
     for column in columns {
         let Kind::Path(path) = column.kind else {
@@ -235,18 +243,20 @@ fn select(columns: Vec<Node>, order: Vec<(Node, bool)>, has_condition: bool) -> 
     if !order.is_empty() && !has_condition {
         return Err(messages::order_without_where());
     }
-    let order = order.into_iter().map(|(node, is_descending)| match node.kind {
-        Kind::Path(Path { attribute, steps }) if steps.is_empty() => Ok(Order {
-            attribute,
-            is_descending,
-        }),
-        _ => Err(messages::order_by_path(node.at)),
-    });
+    let order = order
+        .into_iter()
+        .map(|OrderClause { node, is_descending }| match node.kind {
+            Kind::Path(Path { attribute, steps }) if steps.is_empty() => Ok(Order {
+                attribute,
+                is_descending,
+            }),
+            _ => Err(messages::order_by_path(node.at)),
+        });
     let (columns, order) = ((!paths.is_empty()).then_some(paths), order.collect::<Result<_>>()?);
     Ok(Select { columns, order })
 }
 
-/// What a result calls the value at a path: its last name, with the indexes after that.
+/// The name under which a result has the value at a path: the path's last name, with the list indexes that follow it.
 pub(super) fn column_name(path: &Path) -> String {
     let mut name = path.attribute.clone();
     for step in &path.steps {

@@ -1,21 +1,21 @@
-//! Statements on one item, as the reads and writes that the operations on items have.
+//! Translates statements on one item to the [`Read`] and [`Write`] that operations on items use.
 
-use crate::error::{Error, Result};
 use crate::expression::{Condition, Operand, Path, Projection, Term, Test, check_disjoint};
-use crate::items::{Action, Read, TableName, Write, Written, keys};
-use crate::messages::partiql as messages;
-use crate::names::Place;
-use crate::pages::source::Source;
+use crate::items::{Read, TableName, Updated, Write, WriteAction, Written, keys};
 use crate::partiql::branches::{self, Branch};
-use crate::partiql::plan::{Plan, check_type};
+use crate::partiql::messages;
+use crate::partiql::select_plan::{SelectPlan, check_type};
 use crate::partiql::statement::{Returning, Select, Statement, Verb};
-use crate::pool::Pool;
-use crate::schema::Table;
+use crate::protocol::error::{Error, Result};
+use crate::query_scan::source::TableOrIndex;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::HashPrefix;
+use crate::storage::schema::Table;
 use crate::value::{Item, StoredItem};
 
 /// What a WHERE clause says of the table's key.
 struct Key {
-    /// It may lack some.
+    /// The key attributes that the clause fixes, which may be only some.
     attributes: Item,
     /// The clause has other tests too.
     has_more: bool,
@@ -43,9 +43,9 @@ impl Key {
     }
 }
 
-/// `None` unless it selects by the table's whole key, and by nothing else.
-pub(super) fn read(source: Source<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
-    Plan::new(source, statement.condition.as_ref(), &select.order)?;
+/// Translates a SELECT to a read; `None` unless it selects by the table's whole key, and by nothing else.
+pub(super) fn read(source: TableOrIndex<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
+    SelectPlan::new(source, statement.condition.as_ref(), &select.order)?;
     check_disjoint(select.columns.iter().flatten())?;
     let is_item = |key: &Key| source.index.is_none() && key.is_whole(source.table) && !key.has_more;
     let Some(key) = Key::of(source.table, statement).ok().filter(is_item) else {
@@ -58,16 +58,17 @@ pub(super) fn read(source: Source<'_>, statement: &Statement, select: &Select) -
     }))
 }
 
-/// Its key may not fit the schema. A transaction leaves that to [`Write::check`]; others call [`check_key`].
+/// Translates a statement to a write, whose key may not fit the schema. A transaction leaves that check to
+/// [`Write::check`]; other callers call [`check_key`].
 pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     if statement.index.is_some() {
         return Err(messages::write_to_index());
     }
     let (key, mut condition) = (Key::of(table, statement)?, statement.condition.clone());
     let action = match (&statement.verb, statement.returning) {
-        (Verb::Insert(item), _) => Action::Insert(item.clone()),
-        // The condition has the key, so it is false for an absent item, which is not created.
-        (Verb::Update(update), _) => Action::Update(key.attributes, update.clone()),
+        (Verb::Insert(item), _) => WriteAction::Insert(item.clone()),
+        // The condition includes the key, so it is false for an absent item, and the update creates none.
+        (Verb::Update(update), _) => WriteAction::Update(key.attributes, update.clone()),
         (Verb::Delete, Some(Returning { is_all, is_new })) if !is_all || is_new => {
             return Err(messages::returning_of_delete(is_all, is_new));
         }
@@ -76,21 +77,21 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
                 .filter(|_| key.has_more)
                 .map(|own| or_absent(own, table))
                 .transpose()?;
-            Action::Delete(key.attributes)
+            WriteAction::Delete(key.attributes)
         }
-        (Verb::Exists, _) if key.is_whole(table) && key.has_more => Action::Check(key.attributes),
+        (Verb::Exists, _) if key.is_whole(table) && key.has_more => WriteAction::Check(key.attributes),
         (Verb::Exists | Verb::Select(_), _) => return Err(messages::exists_without_item()),
     };
-    let (table, shows_old) = (TableName::new(&statement.table)?, statement.shows_old);
+    let (table, returns_old_on_failure) = (TableName::new(&statement.table)?, statement.returns_old_on_failure);
     Ok(Write {
         table,
         action,
         condition,
-        shows_old,
+        returns_old_on_failure,
     })
 }
 
-/// Deleting an absent item succeeds, whatever the condition.
+/// Extends a condition so that it holds for an absent item, since deleting one succeeds whatever the condition is.
 fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Result<Condition> {
     for key in &table.keys.partition {
         terms.extend([
@@ -101,11 +102,11 @@ fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Re
     Condition::new(terms, constants)
 }
 
-pub(super) async fn check_key(pool: &Pool, table: &Table, write: &Write) -> Result<()> {
-    let attributes = write.action.keys(pool, table).await?;
+pub(super) async fn check_key(bucket: &Bucket, table: &Table, write: &Write) -> Result<()> {
+    let attributes = write.action.keys(bucket, table).await?;
     let missing = |name: &str| -> Error {
         match write.action {
-            Action::Insert(_) => messages::item_without_key(name),
+            WriteAction::Insert(_) => messages::item_without_key(name),
             _ => messages::where_without_key(),
         }
     };
@@ -115,43 +116,43 @@ pub(super) async fn check_key(pool: &Pool, table: &Table, write: &Write) -> Resu
     Ok(())
 }
 
-/// What RETURNING asks for. Nothing, if no modified path has a value.
+/// The attributes that RETURNING asks for. For MODIFIED, `None` if no modified path has a value.
 pub(super) fn returned(statement: &Statement, written: Written) -> Option<StoredItem> {
     let Returning { is_all, is_new } = statement.returning?;
     if is_all {
         return if is_new { written.new } else { written.old };
     }
-    let (Verb::Update(update), Some((old, new))) = (&statement.verb, written.updated) else {
+    let (Verb::Update(update), Some(Updated { old, new })) = (&statement.verb, written.updated) else {
         return None;
     };
-    // Unlike in UpdateItem, a removed element of a list shows as the one that has taken its place.
-    let modified = Projection::new(update.targets().cloned().collect()).of(if is_new { &new } else { &old });
+    // A removed element of a list shows as the one that has taken its place.
+    let modified = update.touched(if is_new { &new } else { &old });
     (!modified.is_empty()).then(|| StoredItem::new(&modified))
 }
 
-/// For [`Task::place`](crate::job::Task::place).
-pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
-    let place = async {
+/// The hash prefix of a statement's item, for [`Command::hash_prefix`](crate::command::Command::hash_prefix).
+pub(super) async fn hash_prefix(bucket: &Bucket, statement: Option<&Statement>) -> HashPrefix {
+    let hash_prefix = async {
         let statement = statement?;
-        let table = pool.table(&statement.table).await.ok()?;
+        let table = bucket.table(&statement.table).await.ok()?;
         let key = match &statement.verb {
-            Verb::Insert(item) => pool.decode_keys(&table, item).await.ok()?,
+            Verb::Insert(item) => bucket.decode_keys(&table, item).await.ok()?,
             _ => Key::of(&table, statement).ok()?.attributes,
         };
-        Some(keys::place(&table, &key))
+        Some(keys::hash_prefix(&table, &key))
     };
-    place.await.unwrap_or_default()
+    hash_prefix.await.unwrap_or_default()
 }
 
-/// For [`Task::plan`](crate::job::Task::plan).
-pub(super) async fn plan(pool: &Pool, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
-    pool.spend(statement.work_ns()).await;
-    let table = pool.table(&statement.table).await.ok()?;
+/// Adds what a statement touches to the plan, for [`Command::plan`](crate::command::Command::plan).
+pub(super) async fn plan(bucket: &Bucket, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
+    bucket.spend(statement.work_ns()).await;
+    let table = bucket.table(&statement.table).await.ok()?;
     let Some(select) = statement.select() else {
-        return write(&table, statement).ok()?.plan(pool, plan).await;
+        return write(&table, statement).ok()?.plan(bucket, plan).await;
     };
-    let source = Source::find(&table, statement.index.as_deref())?;
-    let spans = Plan::new(source, statement.condition.as_ref(), &select.order)
+    let source = TableOrIndex::find(&table, statement.index.as_deref())?;
+    let spans = SelectPlan::new(source, statement.condition.as_ref(), &select.order)
         .ok()?
         .spans;
     spans.iter().for_each(|span| plan.touch(span.slot()));

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! the client's thread:  text ──▶ tokens ──▶ parser, grammar ──▶ condition, update, literals ──▶ Statement
-//! the leader:           branches ──┬──▶ plan ──▶ select    a page, read as Query and Scan do
-//!                                  └──▶ item               one item, read or written as the operations on items do
+//! the leader:           branches ──┬──▶ select_plan ──▶ select    a page, read as Query and Scan do
+//!                                  └──▶ item                      one item, read or written as GetItem and PutItem do
 //! ```
 
 mod batch;
@@ -12,38 +12,34 @@ mod condition;
 mod grammar;
 mod item;
 mod literals;
+mod messages;
+mod next_token;
 mod parser;
-mod plan;
+mod position;
 mod select;
+mod select_plan;
 mod single;
 mod statement;
-mod token;
 mod tokens;
 mod transaction;
 mod update;
 
-pub(crate) use tokens::Position;
+use crate::command::{Compile, commands};
 
-use crate::error::Result;
-use crate::job::{self, tasks};
-use crate::operations::{Compile, Compiled};
-
-pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
-    ("ExecuteStatement", single::compile),
-    ("BatchExecuteStatement", batch::compile),
-    ("ExecuteTransaction", transaction::compile),
+pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
+    ("ExecuteStatement", |json, _| single::compile(json).map(Request::Single)),
+    ("BatchExecuteStatement", |json, _| {
+        batch::compile(json).map(Request::Batch)
+    }),
+    ("ExecuteTransaction", |json, caller| {
+        transaction::compile(json, caller).map(Request::Transaction)
+    }),
 ];
 
-tasks! {
+commands! {
     Request {
         Single(single::Single),
         Batch(batch::Batch),
         Transaction(transaction::Transaction),
-    }
-}
-
-impl Request {
-    fn compiled(self) -> Result<Compiled> {
-        Ok(Compiled::Request(job::Request::PartiQl(self)))
     }
 }

@@ -5,19 +5,18 @@ use torc_txn::Walk;
 use torc_txn::feed::TOPIC_KEPT_MS;
 use torc_txn::names::end_of;
 
-use crate::caller::{Access, Caller, Need, TableNames};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::names;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
+use crate::command::{Command, Mode};
+use crate::protocol::caller::{Access, Caller, Need, TableNames};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::{Reply, date};
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds};
+use crate::storage::schema::key_schema;
 use crate::streams::shards::{self, Lineage};
-use crate::streams::{Request, Stream, StreamId};
-use crate::tables::{date, key_schema};
+use crate::streams::stream::{KeptStream, Stream, StreamId};
 
-/// And as many shards.
+/// The most streams in a page of ListStreams, and the most shards in a page of DescribeStream.
 const PAGE_STREAMS_MAX: u8 = 100;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,7 +31,7 @@ pub(crate) struct ListStreams {
 pub(crate) struct DescribeStream {
     stream: StreamId,
     after_shard: String,
-    /// It asks for this shard's children.
+    /// The shard whose children `ShardFilter` asks for.
     parent: Option<String>,
     limit: u8,
 }
@@ -41,27 +40,27 @@ fn limit_of(request: &Json<'_>) -> u8 {
     (request.integer("Limit")).map_or(PAGE_STREAMS_MAX, |limit| limit.min(PAGE_STREAMS_MAX.into()) as u8)
 }
 
-pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<ListStreams> {
     let list = ListStreams {
         visible: caller.visible.map(Vec::from),
         table: request.text("TableName").map(String::from),
         after: request.text("ExclusiveStartStreamArn").map(StreamId::of).transpose()?,
         limit: limit_of(request),
     };
-    Request::List(list).compiled()
+    Ok(list)
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<DescribeStream> {
     let describe = DescribeStream {
         stream: StreamId::of(request.text("StreamArn").unwrap_or_default())?,
         after_shard: request.text("ExclusiveStartShardId").unwrap_or_default().into(),
         parent: (request.get("ShardFilter")).map(|filter| filter.text("ShardId").unwrap_or_default().into()),
         limit: limit_of(request),
     };
-    Request::Describe(describe).compiled()
+    Ok(describe)
 }
 
-impl Task for ListStreams {
+impl Command for ListStreams {
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -70,8 +69,8 @@ impl Task for ListStreams {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (mut start, mut end) = names::bounds(&names::space(names::POOL, names::STREAMS));
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let Bounds { mut start, mut end } = names::bounds(&names::space(names::SYSTEM, names::STREAMS));
         if let Some(table) = self.table.clone() {
             let label = String::new();
             start = StreamId { table, label }.name();
@@ -80,11 +79,11 @@ impl Task for ListStreams {
         let start = (self.after.as_ref()).map_or(start.clone(), |after| start.max(names::after(&after.name())));
         let (mut walk, mut streams) = (Walk::new(start, end, PAGE_STREAMS_MAX.into()), Vec::<Stream>::new());
         let mut last = None;
-        while let Some((_, record)) = walk.next(&pool.tx).await {
-            let Some((stream, _)) = Stream::if_kept(pool, &record).await? else {
+        while let Some((_, record)) = walk.next(&bucket.tx).await {
+            let Some(KeptStream { stream, .. }) = Stream::if_kept(bucket, &record).await? else {
                 continue;
             };
-            if !TableNames::are_covering(self.visible.as_deref(), &stream.id.table) {
+            if !TableNames::include(self.visible.as_deref(), &stream.id.table) {
                 continue;
             } else if streams.len() >= self.limit.into() {
                 last = streams.last().map(Stream::arn);
@@ -104,7 +103,7 @@ fn named(stream: &Stream) -> Reply {
         .with("TableName", &stream.id.table)
 }
 
-impl Task for DescribeStream {
+impl Command for DescribeStream {
     fn needs(&self) -> Vec<Need> {
         self.stream.need(Access::Describe)
     }
@@ -113,20 +112,20 @@ impl Task for DescribeStream {
         Mode::ConsistentRead
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (stream, floor) = Stream::find(pool, &self.stream).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let KeptStream { stream, floor } = Stream::find(bucket, &self.stream).await?;
         let (mut shards, mut last, mut is_cut) = (Vec::new(), None, false);
-        let forks = pool.tx.forks(None).await?;
+        let forks = bucket.tx.forks(None).await?;
         for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
             let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
-            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < pool.tx.moment().wall_ms);
+            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.moment().wall_ms);
             if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
             } else if shards.len() >= self.limit.into() {
                 is_cut = true;
                 break;
             }
-            // The floor is that of the first group.
+            // `floor` is the first group's trim point, so it applies only to that group's open shard.
             let first = shard
                 .start
                 .max(if shard.first == 0 && end.is_none() { floor } else { 0 })

@@ -1,4 +1,4 @@
-//! A stream's records. An item that the view leaves out, or that did not exist, is empty.
+//! The encoding of a stream's records. An image is empty if the view type leaves it out, or if the item did not exist.
 //!
 //! ```text
 //! event (1) | length | keys | length | old item | length | new item
@@ -8,13 +8,13 @@ use torc_txn::Name;
 use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::feed::{Record, Topic};
 
-use crate::caller::fingerprint;
-use crate::names::Slot;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::Table;
+use crate::protocol::fingerprint::fingerprint;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::Slot;
+use crate::storage::schema::{StreamView, Table};
 use crate::streams::shards::Shard;
-use crate::streams::{Stream, View};
+use crate::streams::stream::Stream;
 use crate::value::{Item, StoredItem};
 
 const INSERT: u8 = b'I';
@@ -28,12 +28,15 @@ pub(crate) enum Cause {
     Expiry,
 }
 
-/// Tells the table's stream, if it has one, that an item has changed. `attributes` are the old or the new ones.
+/// Appends a record of an item's change to the table's stream, if it has one. `attributes` supplies the keys, and may
+/// be the old or the new item.
 pub(crate) async fn append(
-    pool: &Pool,
+    bucket: &Bucket,
     table: &Table,
-    (name, attributes): (&Name, &Item),
-    [old, new]: [Option<&StoredItem>; 2],
+    name: &Name,
+    attributes: &Item,
+    old: Option<&StoredItem>,
+    new: Option<&StoredItem>,
     cause: Cause,
 ) {
     let Some((topic, latest)) = table.stream_topic().zip(table.stream.as_ref()) else {
@@ -46,12 +49,12 @@ pub(crate) async fn append(
         (_, None, Cause::Expiry) => EXPIRE,
     }];
     let keys = StoredItem::part_of(attributes, |name| table.keys.has(name));
-    let old = old.filter(|_| matches!(latest.view, View::OldImage | View::NewAndOldImages));
-    let new = new.filter(|_| matches!(latest.view, View::NewImage | View::NewAndOldImages));
+    let old = old.filter(|_| matches!(latest.view, StreamView::OldImage | StreamView::NewAndOldImages));
+    let new = new.filter(|_| matches!(latest.view, StreamView::NewImage | StreamView::NewAndOldImages));
     for item in [Some(&keys), old, new] {
         put_bytes(&mut payload, item.map_or(&[], |item| &item.0));
     }
-    pool.tx.append(Topic(topic), Slot::of(name).0, &payload).await;
+    bucket.tx.append(Topic(topic), Slot::of(name).0, &payload).await;
 }
 
 /// The API's `Record`; `None` if it is damaged.

@@ -1,5 +1,6 @@
-//! The sweep's work on counts. In a split pool it gathers each table's in the group's first slot. In a whole one it
-//! tells how large the tables are that have been written, so that the pool is split in time.
+//! The sweep's work on counts. In a split bucket it merges each table's records of counts into the one in the group's
+//! first slot. In an unsplit bucket it reports the size of the tables that have been written, so that the bucket is
+//! split in time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,29 +8,30 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_txn::Name;
 
-use crate::counts::Counts;
-use crate::names::{self, Number, Slot};
-use crate::pool::Pool;
-use crate::sweep::{TURN_ITEMS, peek, table_of};
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::Counts;
+use crate::storage::names::{self, Slot, TableNumber};
+use crate::storage::sweeping::{TURN_ITEMS, peek, table_of};
 
-/// More are left where they are.
+/// The most written records to remember between two turns. Further ones are ignored.
 const WRITTEN_MAX: usize = 1 << 16;
 
 #[derive(Default)]
 struct Written {
-    /// The records since the last turn.
+    /// The records of counts that were written since the last turn.
     records: BTreeMap<Name, Option<Bytes>>,
-    /// The bytes of each earlier one, and their sum modulo 2^64.
+    /// The bytes that each record counted when a turn last saw it. `sum` is their total, modulo 2^64.
     bytes: BTreeMap<Name, u64>,
     sum: u64,
 }
 
-pub(super) fn on_record(pool: &Pool, name: &Name, record: Option<&Bytes>) {
-    let (written, is_split) = (pool.tx.memo::<RefCell<Written>>(), pool.tx.is_split());
+pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
+    let (written, is_split) = (bucket.tx.memo::<RefCell<Written>>(), bucket.tx.is_split());
     let records = &mut written.borrow_mut().records;
-    let is_stray = record.is_some() && Slot::of(name).0 != pool.tx.slots().first;
+    let is_stray = record.is_some() && Slot::of(name).0 != bucket.tx.slots().first;
     if records.len() < WRITTEN_MAX && (is_stray || !is_split) {
-        // An adopted record may share the memory of a whole job.
+        // A split bucket keeps no slice of the write: one from a cross-group transaction could keep a whole job in
+        // memory.
         let record = record.filter(|_| !is_split).cloned();
         records.insert(
             if is_split {
@@ -42,10 +44,10 @@ pub(super) fn on_record(pool: &Pool, name: &Name, record: Option<&Bytes>) {
     }
 }
 
-/// True if more is due at once.
-pub(super) async fn turn(pool: &Pool) -> bool {
-    let written = pool.tx.memo::<RefCell<Written>>();
-    if !pool.tx.is_split() {
+/// Handles the records of counts that were written since the last turn. Returns true if more is due at once.
+pub(super) async fn turn(bucket: &Bucket) -> bool {
+    let written = bucket.tx.memo::<RefCell<Written>>();
+    if !bucket.tx.is_split() {
         let Written { records, bytes, sum } = &mut *written.borrow_mut();
         for (name, record) in std::mem::take(records) {
             let counts = record.and_then(|record| Counts::decode(&record));
@@ -61,33 +63,34 @@ pub(super) async fn turn(pool: &Pool) -> bool {
             };
             *sum = sum.wrapping_add(new.unwrap_or(0)).wrapping_sub(old.unwrap_or(0));
         }
-        pool.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
+        bucket.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
         return false;
     }
     for _ in 0..TURN_ITEMS {
         let Some((name, _)) = written.borrow_mut().records.pop_first() else {
             return false;
         };
-        gather(pool, name).await;
+        gather(bucket, name).await;
     }
     true
 }
 
-/// A record that is locked will be written again, or can stay.
-async fn gather(pool: &Pool, name: Name) -> Option<()> {
-    let number = Number::of(&name)?;
-    let first = names::counts(number, Slot(pool.tx.slots().first));
-    (name != first && pool.tx.may_clean(&name) && pool.tx.may_clean(&first)).then_some(())?;
-    // The records of a dropped table are being deleted in the order of their names.
-    table_of(pool, number)
+/// Merges a record of counts into the one in the group's first slot. A locked record is skipped: it will either be
+/// written again, or can stay as it is.
+async fn gather(bucket: &Bucket, name: Name) -> Option<()> {
+    let number = TableNumber::of(&name)?;
+    let first = names::counts(number, Slot(bucket.tx.slots().first));
+    (name != first && bucket.tx.may_clean(&name) && bucket.tx.may_clean(&first)).then_some(())?;
+    // A dropped table is skipped: its records are being deleted in name order, so a merged record could be left behind.
+    table_of(bucket, number)
         .await
         .ok()?
         .filter(|table| table.number == number)?;
-    let mut counts = Counts::decode(&peek(pool, &name).await?)?;
-    if let Some(record) = peek(pool, &first).await {
+    let mut counts = Counts::decode(&peek(bucket, &name).await?)?;
+    if let Some(record) = peek(bucket, &first).await {
         counts.add(Counts::decode(&record)?);
     }
-    pool.put_counts(first, &counts);
-    pool.tx.delete(name);
+    bucket.put_counts(first, &counts);
+    bucket.tx.delete(name);
     Some(())
 }

@@ -1,133 +1,93 @@
-//! The pool's background work: expired items, chores, old retry records, the queues of global indexes, and counts. Each
-//! piece gives each of them a bounded turn, and reads nothing while nothing is due. In a split pool each group does its
-//! own, and leaves locked slots alone.
+//! The sweep does the background work of the tables' bucket: it deletes expired items and stored replies, runs
+//! background tasks, delivers queued index entries, and merges counts. The leader runs it in *pieces* between jobs.
+//! Each piece gives each kind of work a bounded *turn*, and reads nothing while nothing is due. In a split bucket each
+//! group sweeps its own slots, and skips locked ones.
 //!
-//! An abort may end a piece at any read. So work is settled before memory counts it as done, and whatever was being
-//! worked on is put off for a while: what aborts every time must not hold up the rest.
+//! An abort may end a piece at any read. So work is made permanent with `Tx::settle` before it counts as done in
+//! memory. Aborted work is postponed for a while, so that what aborts every time does not hold up the rest.
 
 mod backfill;
-pub(crate) mod chores;
 mod clear;
+mod completion;
 mod counts;
-pub(crate) mod expiries;
-pub(crate) mod queues;
+mod expiry;
 mod repair;
-mod shares;
+mod task_runner;
+pub(crate) mod tasks;
+
+pub(crate) use tasks::on_rescue;
 
 use std::cell::Cell;
-use std::rc::Rc;
 
-use bytes::Bytes;
 use torc_txn::feed::Write;
-use torc_txn::{Name, Page, Range, Walk};
 
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{self, Call, tasks};
-use crate::messages::jobs::damaged;
+use crate::command::commands;
+use crate::idempotency;
+use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number, POOL, Slot};
-use crate::pool::Pool;
-use crate::schema::Table;
-use crate::{retries, ttl};
-
-/// A turn ends once it has read this much. It writes little more.
-const TURN_BYTES: usize = 1 << 20;
-/// Items in a turn. Each costs a read, and clients wait meanwhile.
-const TURN_ITEMS: u32 = 128;
-/// Work that was aborted is tried again after this.
-const RETRY_MS: u64 = 500;
-/// Far longer than it takes until a damaged record is repaired from another node, if one has it.
-const REPAIR_MS: u64 = 60_000;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, SYSTEM, Slot, TableNumber};
+use crate::ttl::{self, schedule};
 
 const TURNS: u8 = 5;
 
-tasks! {
-    /// What the sweep of one group can't do alone.
+commands! {
+    /// The jobs that a group's sweep submits for work that involves other groups.
     Request {
         Deliver(queues::Delivery),
-        Report(shares::Report),
+        Report(completion::CompletionReport),
     }
 }
 
-impl Request {
-    fn run_apart(self, pool: &Pool) {
-        pool.tx.run_apart(Call::new(job::Request::Sweep(self), None).job);
-    }
-}
-
-/// Who goes first. It changes with each piece, since an abort takes the turns of those that follow.
+/// Which kind of work has the first turn. It rotates with each piece, since an abort cancels the turns that follow.
 #[derive(Default)]
 struct First(Cell<u8>);
 
-/// True if more is due at once.
-pub(crate) async fn piece(pool: &Pool) -> bool {
-    let memo = pool.tx.memo::<First>();
+/// Runs one piece of the sweep, and hands jobs that involve other groups to `submit`. Returns true if more is due at
+/// once.
+pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool {
+    let memo = bucket.tx.memo::<First>();
     let first = memo.0.replace((memo.0.get() + 1) % TURNS);
     let mut is_more = false;
     for turn in first..first + TURNS {
         is_more |= match turn % TURNS {
-            0 => expiries::turn(pool).await,
-            1 => chores::turn(pool).await,
-            2 => retries::sweep(pool).await,
-            3 => queues::turn(pool).await,
-            _ => counts::turn(pool).await,
+            0 => expiry::turn(bucket).await,
+            1 => task_runner::turn(bucket, |report| submit(Request::Report(report))).await,
+            2 => idempotency::records::sweep(bucket).await,
+            3 => queues::turn(bucket, |delivery| submit(Request::Deliver(delivery))).await,
+            _ => counts::turn(bucket).await,
         };
-        pool.tx.settle();
+        bucket.tx.settle();
     }
     is_more
 }
 
-/// See [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep of its own expiries, chores and
-/// replies.
-pub(crate) fn on_writes(pool: &Pool, writes: &[Write], are_adopted: bool) -> bool {
+/// Implements [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep directly of the expiry
+/// records, tasks and replies that it writes, so those matter here only if they come from a cross-group transaction or
+/// a split.
+pub(crate) fn on_writes(bucket: &Bucket, writes: &[Write], are_adopted: bool) -> bool {
     let mut is_due = false;
     for (name, record) in writes {
-        let (is_of_table, is_of_pool) = (Number::of(name).is_some(), name.starts_with(&POOL.0.to_be_bytes()));
+        let (is_of_table, is_of_system) = (
+            TableNumber::of(name).is_some(),
+            name.starts_with(&SYSTEM.0.to_be_bytes()),
+        );
         match (name[2], record) {
-            (names::COUNTS, _) if is_of_table => counts::on_record(pool, name, record.as_ref()),
+            (names::COUNTS, _) if is_of_table => counts::on_record(bucket, name, record.as_ref()),
             (names::BACKFILL_QUEUE | names::WRITE_QUEUE, _) if is_of_table => {
-                is_due |= queues::on_record(pool, name, record.is_some(), are_adopted);
+                is_due |= queues::on_record(bucket, name, record.is_some(), are_adopted);
             }
-            (names::SCHEMAS, Some(record)) if is_of_pool => queues::on_schema(pool, name, record),
-            _ if !(is_of_pool && are_adopted) || active(Mutant::AdoptedUnheard) => {}
-            (names::EXPIRIES, Some(_)) => {
-                expiries::on_record(pool, Slot::of(name), ttl::split(name).map_or(0, |it| it.0))
-            }
-            (names::CHORES, Some(_)) => chores::on_record(pool, name),
-            (names::REPLIES, Some(_)) => retries::on_record(pool),
+            (names::SCHEMAS, Some(record)) if is_of_system => queues::on_schema(bucket, name, record),
+            _ if !(is_of_system && are_adopted) || active(Mutant::AdoptedUnheard) => {}
+            (names::EXPIRIES, Some(_)) => schedule::on_record(
+                bucket,
+                Slot::of(name),
+                ttl::parse_record_name(name).map_or(0, |expiry| expiry.second),
+            ),
+            (names::TASKS, Some(_)) => tasks::on_record(bucket, name),
+            (names::REPLIES, Some(_)) => idempotency::records::on_record(bucket),
             _ => {}
         }
     }
     is_due
-}
-
-/// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
-async fn peek(pool: &Pool, name: &Name) -> Option<Bytes> {
-    let mut walk = Walk::new(name.clone(), names::after(name), 1);
-    walk.next(&pool.tx).await.map(|(_, record)| record)
-}
-
-/// The table that a number belongs or belonged to, or a later one of its name. An error means damage.
-async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
-    let Some(owner) = peek(pool, &names::owner(number)).await else {
-        return Ok(None);
-    };
-    let name = str::from_utf8(&owner).ok().filter(|name| crate::arn::is_name(name));
-    let name = name.ok_or_else(damaged)?;
-    let record = peek(pool, &names::schema(name)).await;
-    record.map(|record| pool.decode_schema(name, &record)).transpose()
-}
-
-/// Those in the group's first slot.
-async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
-    match peek(pool, &names::counts(table.number, Slot(pool.tx.slots().first))).await {
-        Some(record) => Counts::decode(&record).ok_or_else(damaged),
-        None => Ok(Counts::default()),
-    }
-}
-
-/// One page, which may be short or empty before the range ends: the store skips only so many tombstones.
-async fn page(pool: &Pool, start: Name, end: Name, records_max: u32) -> Page {
-    pool.tx.scan(Range::forwards(start, end, records_max)).await
 }

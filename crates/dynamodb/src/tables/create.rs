@@ -1,28 +1,27 @@
-//! CreateTable. The table and its indexes can be used as soon as it is answered.
+//! CreateTable. The table and its indexes can be used as soon as the request is answered.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::command::{Command, Mode};
 use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Keys, Scope, Table};
-use crate::streams::{self, View};
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::Counts;
+use crate::storage::schema::{Keys, Scope, StreamView, Table};
+use crate::streams;
 use crate::tables::definition::{Definitions, NewIndex, check_schema};
-use crate::tables::describe::Description;
+use crate::tables::description::Description;
 use crate::tables::policy::{self, Policy};
 use crate::tables::settings::{Options, Settings};
 use crate::tables::tags::Tags;
-use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, need, numbers, table_name};
+use crate::tables::target::{need, table_name};
+use crate::tables::throughput::{Billing, RequestedThroughput, Throughput};
+use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CreateTable {
@@ -32,18 +31,30 @@ pub(crate) struct CreateTable {
     local_indexes: Vec<NewIndex>,
     global_indexes: Vec<NewIndex>,
     billing: Billing,
-    throughput: Asked,
+    throughput: RequestedThroughput,
     options: Options,
     tags: Tags,
     policy: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct CreateWithStream(CreateTable, View);
+pub(crate) struct CreateWithStream {
+    create: CreateTable,
+    view: StreamView,
+}
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+/// A compiled CreateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
+pub(super) enum Create {
+    Plain(CreateTable),
+    WithStream(CreateWithStream),
+}
+
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create> {
     let table = table_name(request)?;
-    let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request));
+    let (billing, throughput) = (
+        Billing::of(request).unwrap_or_default(),
+        RequestedThroughput::of(request),
+    );
     match (billing, throughput.provisioned) {
         (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
         (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
@@ -58,7 +69,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     let local_indexes = local_indexes(request, &definitions, &keys, &mut names)?;
     let global_indexes = global_indexes(request, &definitions, billing, &mut names)?;
     let options = Options::of(request, caller)?;
-    let view = View::of(request)?;
+    let view = StreamView::of(request)?;
     if view.is_none() && (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
         return Err(messages::view_without_stream());
     }
@@ -79,8 +90,8 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         policy: policy.map(policy::checked).transpose()?,
     };
     match view {
-        Some(view) => Request::CreateWithStream(CreateWithStream(create, view)).compiled(),
-        None => Request::Create(create).compiled(),
+        Some(view) => Ok(Create::WithStream(CreateWithStream { create, view })),
+        None => Ok(Create::Plain(create)),
     }
 }
 
@@ -159,11 +170,11 @@ fn check_all_used(request: &Json<'_>, definitions: &Definitions) -> Result<()> {
 }
 
 impl CreateTable {
-    fn settings(&self, pool: &Pool) -> Result<Settings> {
-        let now_ms = pool.tx.moment().wall_ms;
+    fn settings(&self, bucket: &Bucket) -> Result<Settings> {
+        let now_ms = bucket.tx.moment().wall_ms;
         let mut settings = Settings {
             region: self.region.clone(),
-            id: uuid(pool.tx.random(), pool.tx.random()),
+            id: uuid(bucket.tx.random(), bucket.tx.random()),
             created_ms: now_ms,
             billing: self.billing,
             on_demand_since_ms: (self.billing == Billing::OnDemand).then_some(now_ms),
@@ -181,7 +192,7 @@ impl CreateTable {
     }
 }
 
-impl Task for CreateTable {
+impl Command for CreateTable {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -190,40 +201,40 @@ impl Task for CreateTable {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.create(pool, None).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.create(bucket, None).await
     }
 }
 
-impl Task for CreateWithStream {
+impl Command for CreateWithStream {
     fn needs(&self) -> Vec<Need> {
-        self.0.needs()
+        self.create.needs()
     }
 
     fn mode(&self) -> Mode {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.0.create(pool, Some(self.1)).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.create.create(bucket, Some(self.view)).await
     }
 }
 
 impl CreateTable {
-    async fn create(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
+    async fn create(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
         if self.local_indexes.len() > LOCAL_INDEXES_MAX || self.global_indexes.len() > GLOBAL_INDEXES_MAX {
             return Err(messages::malformed());
         }
-        let settings = self.settings(pool)?;
-        if pool.find(&self.table).await?.is_some() {
+        let settings = self.settings(bucket)?;
+        if bucket.find(&self.table).await?.is_some() {
             return Err(messages::table_exists(&self.table));
         }
-        pool.check_space()?;
+        bucket.check_space()?;
         let local = self.local_indexes.iter().zip(0..);
         let mut table = Table {
             name: self.table.clone(),
-            number: numbers::take(pool, &self.table).await?,
-            salt: numbers::salt(pool, &self.table).await?,
+            number: numbers::take(bucket, &self.table).await?,
+            salt: numbers::salt(bucket, &self.table).await?,
             keys: self.keys.clone(),
             indexes: local.map(|(index, at)| index.in_scope(Scope::Local(at))).collect(),
             ttl: None,
@@ -233,16 +244,16 @@ impl CreateTable {
             stream: None,
         };
         for index in &self.global_indexes {
-            let number = numbers::take(pool, &self.table).await?;
+            let number = numbers::take(bucket, &self.table).await?;
             table.indexes.push(index.in_scope(Scope::Global(number)));
         }
         check_schema(&table)?;
         if let Some(view) = view {
-            streams::enable(pool, &mut table, view, &self.region).await?;
+            streams::enable(bucket, &mut table, view, &self.region).await?;
         }
-        pool.put_schema(&table);
-        settings.write(pool, &table)?;
-        let description = Description::new(pool, &table, &settings, Counts::default());
+        bucket.put_schema(&table);
+        settings.write(bucket, &table)?;
+        let description = Description::new(bucket, &table, &settings, Counts::default());
         Ok(Reply::new().with("TableDescription", description.whole("ACTIVE")))
     }
 }

@@ -4,27 +4,27 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
-use crate::error::Result;
-use crate::json::Json;
 use crate::limits::{
     GLOBAL_INDEXES_MAX, KEY_ATTRIBUTES_MAX, KEY_NAME_CHARS_MAX, LOCAL_INDEXES_MAX, PROJECTED_ATTRIBUTES_MAX,
 };
-use crate::messages::tables as messages;
-use crate::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
-use crate::tables::throughput::Asked;
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::table_names::is_table_name;
+use crate::storage::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
+use crate::tables::messages;
+use crate::tables::throughput::RequestedThroughput;
 use crate::value::Scalar;
 
 /// `AttributeDefinitions`, in the order of the request.
 pub(super) struct Definitions(pub Vec<KeyAttribute>);
 
-/// An index that has no scope yet.
+/// An index as a request defines it, before it gets its position or number.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct NewIndex {
     pub name: String,
     pub keys: Keys,
     pub projected: Projected,
-    pub throughput: Asked,
+    pub throughput: RequestedThroughput,
 }
 
 impl Definitions {
@@ -49,7 +49,8 @@ impl Definitions {
         repeated(self.names()).map_or(Ok(()), |name| Err(messages::defined_twice(name)))
     }
 
-    /// The `KeySchema` of a table or an index, which may have so many attributes in each half.
+    /// Reads the `KeySchema` of a table or an index. Its partition key and its sort key may each have `half_max`
+    /// attributes.
     pub(super) fn keys(&self, owner: &Json<'_>, half_max: usize) -> Result<Keys> {
         let elements = owner.list("KeySchema").unwrap_or_default();
         let is_hash = |element: &&Json<'_>| element.text("KeyType") == Some("HASH");
@@ -80,7 +81,8 @@ impl Definitions {
         }
     }
 
-    /// AWS counts before it looks at names, for a table and for an index that is added later.
+    /// Checks that there are as many definitions as keys. For a table, and for an index that is added later, AWS checks
+    /// this before the names.
     pub(super) fn check_enough_for(&self, owner: &Json<'_>) -> Result<()> {
         let is_enough = owner.list("KeySchema").unwrap_or_default().len() <= self.0.len();
         is_enough
@@ -92,7 +94,8 @@ impl Definitions {
 impl NewIndex {
     pub(super) fn global(index: &Json<'_>, definitions: &Definitions) -> Result<Self> {
         let mut index = Self::with_keys(index, definitions.keys(index, KEY_ATTRIBUTES_MAX)?)?;
-        // As at AWS. A local index keeps its order, since Terraform replaces the table if that differs.
+        // A global index sorts its projected attributes, as at AWS. A local index keeps their order, since Terraform
+        // replaces the table if that differs.
         if let Projected::Include(names) = &mut index.projected {
             names.sort_unstable();
         }
@@ -131,7 +134,7 @@ impl NewIndex {
             name: index_name(index).into(),
             keys,
             projected,
-            throughput: Asked::of(index),
+            throughput: RequestedThroughput::of(index),
         })
     }
 
@@ -160,7 +163,8 @@ pub(super) fn is_attribute_name(name: &str) -> bool {
     (1..=KEY_NAME_CHARS_MAX).contains(&name.chars().count())
 }
 
-/// What every stored schema keeps, and operations on items rely on. Only a faulty peer's job is malformed.
+/// Checks the invariants of a stored schema, on which operations on items rely. Only a faulty peer's job gets the error
+/// `malformed`.
 pub(super) fn check_schema(table: &Table) -> Result<()> {
     let fits = |keys: &Keys, half_max: usize| {
         (1..=half_max).contains(&keys.partition.len())
@@ -168,7 +172,7 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
             && keys.all().all(|key| is_attribute_name(&key.name))
             && repeated(keys.all().map(|key| &*key.name)).is_none()
     };
-    let is_sound = |index: &Index| {
+    let is_valid = |index: &Index| {
         let has_its_keys = match index.scope {
             Scope::Local(position) => {
                 let is_local = index.keys.partition == table.keys.partition && !index.keys.sort.is_empty();
@@ -176,14 +180,14 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
             }
             Scope::Global(_) => fits(&index.keys, KEY_ATTRIBUTES_MAX),
         };
-        has_its_keys && arn::is_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
+        has_its_keys && is_table_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
     };
-    let is_sound = arn::is_name(&table.name)
+    let is_valid = is_table_name(&table.name)
         && fits(&table.keys, 1)
         && table.global_indexes().count() <= GLOBAL_INDEXES_MAX
-        && table.indexes.iter().all(is_sound)
+        && table.indexes.iter().all(is_valid)
         && repeated(table.indexes.iter().map(|index| &*index.name)).is_none();
-    if !is_sound {
+    if !is_valid {
         return Err(messages::malformed());
     }
     let types = table.key_types();

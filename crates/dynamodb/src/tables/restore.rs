@@ -1,10 +1,10 @@
-//! Restores tables from a copy of another pool's records. Each table is *staged* under new numbers, where no request
-//! finds it, and its records are loaded as they are: its salt and its first number come along. One job then
-//! installs all schemas.
+//! Restores tables from a copy of the records of another tables' bucket. Each table is *staged* under new numbers,
+//! where no request finds it. Its records are loaded unchanged but for those numbers, since the table keeps its salt
+//! and its first number. One job then installs all schemas.
 //!
 //! ```text
-//! pool | 'R' | place 0                        the restore's number and stage, as JSON
-//! pool | 'R' | place 0 | former number (2)    the new number, and for a table its new schema, as JSON
+//! SYSTEM | 'R' | prefix 0                        the restore's number and stage, as JSON
+//! SYSTEM | 'R' | prefix 0 | former number (2)    the new number, and for a table its new schema, as JSON
 //! ```
 
 use std::collections::BTreeMap;
@@ -15,39 +15,40 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::writes_in;
 use torc_txn::groups::Plan;
-use torc_txn::{Job, Name, Walk};
+use torc_txn::{Name, Walk};
 
-use crate::caller::Need;
-use crate::counts::Counts;
-use crate::error::Result;
-use crate::job::{self, Call, Mode, Task};
-use crate::messages::jobs::damaged;
-use crate::messages::tables as messages;
-use crate::names::{self, Number, Place, Slot};
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Scope, Table};
-use crate::sweep::chores;
+use crate::command::{Command, Mode};
+use crate::protocol::caller::Need;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
+use crate::protocol::reply::Reply;
+use crate::protocol::table_names::is_table_name;
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::Counts;
+use crate::storage::names::{self, HashPrefix, Slot, TableNumber};
+use crate::storage::schema::{Scope, Table};
+use crate::streams;
+use crate::sweep::tasks;
 use crate::tables::definition::check_schema;
 use crate::tables::settings::Settings;
-use crate::tables::{Request, delete, numbers};
-use crate::{arn, streams};
+use crate::tables::{delete, messages, numbers};
 
-/// The schemas among a pool's records, by the names of their tables.
+/// The schemas among the records of a tables' bucket, by table name.
 #[derive(Clone, Debug, Default)]
 pub struct Schemas(pub BTreeMap<String, Bytes>);
 
-/// One step of the restore with this number. Numbers rise, and a step of an earlier restore is refused.
+/// One step of the restore with this number. Each restore has a higher number than the last, and a step of an earlier
+/// restore is refused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Restore {
     pub number: u64,
     pub step: RestoreStep,
 }
 
-/// Each may be repeated.
+/// What a step of a restore does. Every step is idempotent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum RestoreStep {
-    /// Stages the table of this schema under a name.
+    /// Stages the table that this schema describes, under the given name.
     Stage {
         schema: Vec<u8>,
         name: String,
@@ -59,23 +60,23 @@ pub enum RestoreStep {
         writes: Vec<u8>,
     },
     Install,
-    /// Gives up what is staged and not installed.
+    /// Drops the tables that are staged and not installed.
     Discard,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Progress {
+struct RestoreProgress {
     number: u64,
-    /// `u64::MAX` once it is installed or discarded.
+    /// The stage of the last load, or `u64::MAX` once the restore is installed or discarded.
     stage: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Staged {
-    number: Number,
+    number: TableNumber,
     table: Option<Table>,
     /// The former numbers of its global indexes, with the new ones.
-    indexes: Vec<(Number, Number)>,
+    indexes: Vec<(TableNumber, TableNumber)>,
     replaces: bool,
 }
 
@@ -91,12 +92,12 @@ impl Schemas {
         };
     }
 
-    /// True if no schema has this name, or a higher one.
+    /// True if all schemas sort before this record name, so that a reader in name order has seen them all.
     pub fn end_before(name: &[u8]) -> bool {
-        Number::of(name).is_some()
+        TableNumber::of(name).is_some()
     }
 
-    /// What the names of a table's records begin with; `None` if there is no such table.
+    /// The prefixes of the records of a table and its global indexes; `None` if there is no such table.
     pub fn prefixes(&self, table: &str) -> Option<Vec<[u8; 2]>> {
         let table: Table = serde_json::from_slice(self.0.get(table)?).ok()?;
         let numbers = table.global_indexes().map(|(number, _)| number).chain([table.number]);
@@ -104,15 +105,8 @@ impl Schemas {
     }
 }
 
-impl Restore {
-    /// Its replies are read by [`Response::of`](crate::Response::of).
-    pub fn job(self) -> Job {
-        Call::new(job::Request::Tables(Request::Restore(self)), None).job
-    }
-}
-
-impl Task for Restore {
-    /// No client can ask for it.
+impl Command for Restore {
+    /// No DynamoDB request compiles to this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -121,7 +115,7 @@ impl Task for Restore {
         Mode::Write
     }
 
-    async fn plan(&self, _: &Pool, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, _: &Bucket, plan: &mut Plan) -> Option<()> {
         plan.read(name_of(None));
         if let RestoreStep::Load { writes, .. } = &self.step {
             let writes = writes_in(&Bytes::copy_from_slice(writes))?;
@@ -130,46 +124,46 @@ impl Task for Restore {
         Some(())
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let mut progress: Progress = read(pool, &name_of(None)).await?.unwrap_or_default();
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut progress: RestoreProgress = read(bucket, &name_of(None)).await?.unwrap_or_default();
         if self.number < progress.number {
             return Err(messages::restore_is_over());
         } else if self.number > progress.number {
-            discard(pool).await?;
+            discard(bucket).await?;
             (progress.number, progress.stage) = (self.number, 0);
         }
         match &self.step {
             RestoreStep::Stage { .. } | RestoreStep::Load { .. } if progress.stage == u64::MAX => {}
-            RestoreStep::Stage { schema, name, replaces } => stage(pool, schema, name, *replaces).await?,
+            RestoreStep::Stage { schema, name, replaces } => stage(bucket, schema, name, *replaces).await?,
             RestoreStep::Load { stage, .. } if *stage < progress.stage => {}
             RestoreStep::Load { stage, writes } => {
-                load(pool, writes).await?;
+                load(bucket, writes).await?;
                 progress.stage = *stage;
             }
             RestoreStep::Install | RestoreStep::Discard => {
                 if self.step == RestoreStep::Install {
-                    install(pool).await?;
+                    install(bucket).await?;
                 }
-                discard(pool).await?;
+                discard(bucket).await?;
                 progress.stage = u64::MAX;
             }
         }
-        write(pool, name_of(None), &progress);
+        write(bucket, name_of(None), &progress);
         Ok(Reply::new())
     }
 }
 
-async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result<()> {
+async fn stage(bucket: &Bucket, schema: &[u8], name: &str, replaces: bool) -> Result<()> {
     let mut table: Table = serde_json::from_slice(schema).map_err(|_| damaged())?;
     let former = table.number;
-    if pool.tx.get(&name_of(Some(former))).await.is_some() {
+    if bucket.tx.get(&name_of(Some(former))).await.is_some() {
         return Ok(());
-    } else if !arn::is_name(name) {
+    } else if !is_table_name(name) {
         return Err(messages::malformed());
     }
-    replaced(pool, name, replaces).await?;
+    replaced(bucket, name, replaces).await?;
     table.first_number.get_or_insert(former);
-    (table.name, table.number) = (name.into(), numbers::take(pool, name).await?);
+    (table.name, table.number) = (name.into(), numbers::take(bucket, name).await?);
     let staged = |number, table, indexes| Staged {
         number,
         table,
@@ -179,51 +173,56 @@ async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result
     let mut indexes = Vec::new();
     for index in &mut table.indexes {
         if let Scope::Global(former) = index.scope {
-            let number = numbers::take(pool, name).await?;
-            write(pool, name_of(Some(former)), &staged(number, None, Vec::new()));
+            let number = numbers::take(bucket, name).await?;
+            write(bucket, name_of(Some(former)), &staged(number, None, Vec::new()));
             index.scope = Scope::Global(number);
             indexes.push((former, number));
         }
     }
     check_schema(&table)?;
-    write(pool, name_of(Some(former)), &staged(table.number, Some(table), indexes));
+    write(
+        bucket,
+        name_of(Some(former)),
+        &staged(table.number, Some(table), indexes),
+    );
     Ok(())
 }
 
-/// The table that has the name, if it may be replaced.
-async fn replaced(pool: &Pool, name: &str, replaces: bool) -> Result<Option<Table>> {
-    match pool.find(name).await? {
+/// The existing table of this name, if there is one. Fails if it must not be replaced.
+async fn replaced(bucket: &Bucket, name: &str, replaces: bool) -> Result<Option<Table>> {
+    match bucket.find(name).await? {
         Some(_) if !replaces => Err(messages::table_exists(name)),
         Some(old) if old.is_protected => Err(messages::protected_from_restore(name)),
         old => Ok(old.as_deref().cloned()),
     }
 }
 
-async fn load(pool: &Pool, writes: &[u8]) -> Result<()> {
-    pool.check_space()?;
+async fn load(bucket: &Bucket, writes: &[u8]) -> Result<()> {
+    bucket.check_space()?;
     let mut all = BTreeMap::new();
     for (name, value) in writes_in(&Bytes::copy_from_slice(writes)).ok_or_else(messages::malformed)? {
-        let former = Number::of(&name).filter(|_| torc_txn::names::is_data(&name));
+        let former = TableNumber::of(&name).filter(|_| torc_txn::names::is_data(&name));
         let former = former.ok_or_else(messages::malformed)?;
         if let Entry::Vacant(unread) = all.entry(former) {
-            let staged: Option<Staged> = read(pool, &name_of(Some(former))).await?;
+            let staged: Option<Staged> = read(bucket, &name_of(Some(former))).await?;
             unread.insert(staged.ok_or_else(messages::malformed)?);
         }
         let Staged { number, indexes, .. } = &all[&former];
         let is_of_counts = name[2] == names::COUNTS;
         let name = [&number.0.to_be_bytes(), &name[2..]].concat().into();
         match value {
-            Some(value) if is_of_counts => pool.put_counts(name, &renumbered(&value, indexes)),
-            Some(value) => pool.tx.put(name, value),
-            None => pool.tx.delete(name),
+            Some(value) if is_of_counts => bucket.put_counts(name, &renumbered(&value, indexes)),
+            Some(value) => bucket.tx.put(name, value),
+            None => bucket.tx.delete(name),
         }
-        pool.tx.work(1).await;
+        bucket.tx.work(1).await;
     }
     Ok(())
 }
 
-/// The counts of an index that the table no longer has are left out.
-fn renumbered(record: &[u8], indexes: &[(Number, Number)]) -> Counts {
+/// Rewrites a record of counts for the new numbers of the global indexes. The counts of an index that the table no
+/// longer has are left out.
+fn renumbered(record: &[u8], indexes: &[(TableNumber, TableNumber)]) -> Counts {
     let new = |(scope, count)| match scope {
         Some(Scope::Global(former)) => Some((Some(Scope::Global(indexes.iter().find(|it| it.0 == former)?.1)), count)),
         other => Some((other, count)),
@@ -238,48 +237,49 @@ fn renumbered(record: &[u8], indexes: &[(Number, Number)]) -> Counts {
     )
 }
 
-async fn install(pool: &Pool) -> Result<()> {
-    for (name, staged) in all_staged(pool).await? {
-        pool.tx.delete(name);
+async fn install(bucket: &Bucket) -> Result<()> {
+    for (name, staged) in all_staged(bucket).await? {
+        bucket.tx.delete(name);
         let Some(mut table) = staged.table else { continue };
-        if let Some(mut old) = replaced(pool, &table.name, staged.replaces).await? {
-            delete::remove(pool, &mut old).await?;
+        if let Some(mut old) = replaced(bucket, &table.name, staged.replaces).await? {
+            delete::remove(bucket, &mut old).await?;
         }
-        // Chores and expiry records belong to the pool, and have not come along.
+        // Background tasks and expiry records are system records, which the restore has not copied, so they are created
+        // anew.
         for at in 0..table.indexes.len() {
             if let (Scope::Global(number), true) = (table.indexes[at].scope, table.indexes[at].is_backfilling) {
-                table.indexes[at].is_backfilling = chores::backfill_index(pool, &table, number).await;
+                table.indexes[at].is_backfilling = tasks::backfill_index(bucket, &table, number).await;
             }
         }
         table.former_ttls.clear();
         if table.ttl.is_some() {
-            chores::backfill_expiries(pool, &mut table).await;
+            tasks::backfill_expiries(bucket, &mut table).await;
         }
         if let Some(stream) = table.stream.take().filter(|stream| stream.topic.is_some()) {
-            let region = Settings::read(pool, &table).await?.region;
-            streams::enable(pool, &mut table, stream.view, &region).await?;
+            let region = Settings::read(bucket, &table).await?.region;
+            streams::enable(bucket, &mut table, stream.view, &region).await?;
         }
-        pool.put_schema(&table);
+        bucket.put_schema(&table);
     }
     Ok(())
 }
 
-async fn discard(pool: &Pool) -> Result<()> {
-    for (name, staged) in all_staged(pool).await? {
-        pool.tx.delete(name);
-        numbers::give_up(pool, staged.number, Vec::new()).await?;
+async fn discard(bucket: &Bucket) -> Result<()> {
+    for (name, staged) in all_staged(bucket).await? {
+        bucket.tx.delete(name);
+        numbers::mark_dropped(bucket, staged.number, Vec::new()).await?;
     }
     Ok(())
 }
 
-async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
-    let end = names::bounds(&names::space(names::POOL, names::RESTORE)).1;
+async fn all_staged(bucket: &Bucket) -> Result<Vec<(Name, Staged)>> {
+    let end = names::bounds(&names::space(names::SYSTEM, names::RESTORE)).end;
     let (mut walk, mut all) = (Walk::new(names::after(&name_of(None)), end, 100), Vec::new());
-    while let Some((name, record)) = walk.next(&pool.tx).await {
+    while let Some((name, record)) = walk.next(&bucket.tx).await {
         let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
         // Only the first group has these records, and its rescue may have lost that they were installed or discarded.
-        if pool.tx.is_split() && !numbers::is_staged(pool, staged.number).await? {
-            pool.tx.delete(name);
+        if bucket.tx.is_split() && !numbers::is_staged(bucket, staged.number).await? {
+            bucket.tx.delete(name);
         } else {
             all.push((name, staged));
         }
@@ -287,22 +287,23 @@ async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
     Ok(all)
 }
 
-fn name_of(former: Option<Number>) -> Name {
+fn name_of(former: Option<TableNumber>) -> Name {
     let rest = former.map(|number| number.0.to_be_bytes());
     names::at(
-        names::POOL,
+        names::SYSTEM,
         names::RESTORE,
-        Place::default(),
+        HashPrefix::default(),
         rest.as_ref().map_or(&[], |rest| rest),
     )
 }
 
-async fn read<T: DeserializeOwned>(pool: &Pool, name: &Name) -> Result<Option<T>> {
-    let record = pool.tx.get(name).await;
+async fn read<T: DeserializeOwned>(bucket: &Bucket, name: &Name) -> Result<Option<T>> {
+    let record = bucket.tx.get(name).await;
     (record.map(|record| serde_json::from_slice(&record).map_err(|_| damaged()))).transpose()
 }
 
-fn write(pool: &Pool, name: Name, value: &impl Serialize) {
-    pool.tx
+fn write(bucket: &Bucket, name: Name, value: &impl Serialize) {
+    bucket
+        .tx
         .put(name, serde_json::to_vec(value).expect("it has no maps").into());
 }

@@ -1,20 +1,20 @@
-//! UpdateTimeToLive. The change holds at once for writes; the sweep then goes over the older items.
+//! UpdateTimeToLive. The change applies to writes at once; a background task then updates the expiry records of older
+//! items.
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
-use crate::job::{Mode, Task};
-use crate::json::Json;
-use crate::messages::tables as messages;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::sweep::chores;
+use crate::command::{Command, Mode};
+use crate::protocol::caller::{Access, Need};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Bucket;
+use crate::sweep::tasks;
 use crate::tables::definition::is_attribute_name;
-use crate::tables::{Request, existing, need, table_name};
+use crate::tables::messages;
+use crate::tables::target::{existing, need, table_name};
 
-/// Every write looks for each of them in the old item.
+/// The former TTL attributes are limited, because every write checks the old item for each of them.
 const FORMER_TTLS_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,17 +24,17 @@ pub(crate) struct UpdateTimeToLive {
     is_enabled: bool,
 }
 
-pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+pub(super) fn compile(request: &Json<'_>) -> Result<UpdateTimeToLive> {
     let asked = request.get("TimeToLiveSpecification").unwrap_or(&Json::Null);
     let update = UpdateTimeToLive {
         table: table_name(request)?,
         attribute: asked.text("AttributeName").unwrap_or_default().into(),
         is_enabled: asked.bool("Enabled") == Some(true),
     };
-    Request::TimeToLive(update).compiled()
+    Ok(update)
 }
 
-impl Task for UpdateTimeToLive {
+impl Command for UpdateTimeToLive {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -43,8 +43,8 @@ impl Task for UpdateTimeToLive {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let mut table = existing(pool, &self.table).await?;
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut table = existing(bucket, &self.table).await?;
         table.former_ttls.retain(|former| *former != self.attribute);
         match (table.ttl.take(), self.is_enabled) {
             _ if !is_attribute_name(&self.attribute) => return Err(messages::malformed()),
@@ -55,8 +55,8 @@ impl Task for UpdateTimeToLive {
             (None, true) => table.ttl = Some(self.attribute.clone()),
             (Some(current), false) => table.former_ttls.push(current),
         }
-        chores::backfill_expiries(pool, &mut table).await;
-        pool.put_schema(&table);
+        tasks::backfill_expiries(bucket, &mut table).await;
+        bucket.put_schema(&table);
         let asked = Reply::new().with("AttributeName", &self.attribute);
         Ok(Reply::new().with("TimeToLiveSpecification", asked.with("Enabled", self.is_enabled)))
     }

@@ -1,40 +1,48 @@
-//! UpdateTable. All changes hold as soon as it is answered, but a new index is `CREATING` until the sweep has
-//! backfilled it. The answer itself says `UPDATING` where AWS's does.
+//! UpdateTable. All changes are in effect as soon as the request is answered, but a new index is `CREATING` until the
+//! sweep has backfilled it. The answer itself says `UPDATING` where AWS's does.
 
 use serde::{Deserialize, Serialize};
 
-use crate::caller::{Access, Caller, Need};
-use crate::error::{Error, Result};
-use crate::job::{Mode, Task};
-use crate::json::Json;
+use crate::command::{Command, Mode};
 use crate::limits::GLOBAL_INDEXES_MAX;
-use crate::messages::tables as messages;
-use crate::names::Slot;
-use crate::operations::Compiled;
-use crate::pool::Pool;
-use crate::reply::Reply;
-use crate::schema::{Index, Scope, Table};
-use crate::streams::{self, View};
-use crate::sweep::chores;
+use crate::protocol::caller::{Access, Caller, Need};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::json::Json;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Slot};
+use crate::storage::schema::{Index, Scope, StreamView, Table};
+use crate::streams;
+use crate::sweep::tasks;
 use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
-use crate::tables::describe::Description;
+use crate::tables::description::Description;
 use crate::tables::settings::{Options, Settings};
-use crate::tables::throughput::{Asked, Billing, Throughput};
-use crate::tables::{Request, existing, need, numbers, table_name};
+use crate::tables::target::{existing, need, table_name};
+use crate::tables::throughput::{Billing, RequestedThroughput, Throughput};
+use crate::tables::{messages, numbers};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTable {
     table: String,
     billing: Option<Billing>,
-    throughput: Asked,
-    index_throughputs: Vec<(String, Asked)>,
+    throughput: RequestedThroughput,
+    index_throughputs: Vec<(String, RequestedThroughput)>,
     index_change: Option<IndexChange>,
     options: Options,
     disables_stream: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct UpdateWithStream(UpdateTable, View);
+pub(crate) struct UpdateWithStream {
+    update: UpdateTable,
+    view: StreamView,
+}
+
+/// A compiled UpdateTable. Enabling a stream is a command of its own, since no field can be added to a job's encoding.
+pub(super) enum Update {
+    Plain(UpdateTable),
+    WithStream(UpdateWithStream),
+}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum IndexChange {
@@ -42,12 +50,12 @@ enum IndexChange {
     Delete(String),
 }
 
-pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
-    let view = View::of(request)?;
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Update> {
+    let view = StreamView::of(request)?;
     let mut update = UpdateTable {
         table: table_name(request)?,
         billing: Billing::of(request),
-        throughput: Asked::of(request),
+        throughput: RequestedThroughput::of(request),
         index_throughputs: Vec::new(),
         index_change: None,
         options: Options::of(request, caller)?,
@@ -63,12 +71,12 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         return Err(messages::index_with_throughput());
     }
     match view {
-        Some(view) => Request::UpdateWithStream(UpdateWithStream(update, view)).compiled(),
-        None => Request::Update(update).compiled(),
+        Some(view) => Ok(Update::WithStream(UpdateWithStream { update, view })),
+        None => Ok(Update::Plain(update)),
     }
 }
 
-/// Something must change, and some settings only alone.
+/// Checks that the request changes something, and that settings which must be changed alone are.
 fn check_members(request: &Json<'_>, disables_stream: bool) -> Result<()> {
     let alone = [
         ("SSESpecification", "Server-Side Encryption"),
@@ -112,7 +120,9 @@ impl UpdateTable {
         for (kind, action) in actions {
             let name = index_name(action);
             match kind {
-                "Update" => self.index_throughputs.push((name.into(), Asked::of(action))),
+                "Update" => self
+                    .index_throughputs
+                    .push((name.into(), RequestedThroughput::of(action))),
                 _ if self.index_change.is_some() => return Err(messages::one_index_at_a_time()),
                 "Delete" => self.index_change = Some(IndexChange::Delete(name.into())),
                 _ if definitions.0.is_empty() => return Err(messages::no_definitions(name)),
@@ -143,7 +153,7 @@ impl UpdateTable {
             asked.check_bounds().map_err(|_| messages::index_update_blocked())?;
             let throughput = settings.index_throughputs.get_mut(name);
             let throughput = throughput.ok_or_else(|| no_global_index(table, "update", name))?;
-            let is_empty = *asked == Asked::default() && !is_switch;
+            let is_empty = *asked == RequestedThroughput::default() && !is_switch;
             match billing {
                 Billing::OnDemand if is_empty || asked.provisioned.is_some() => {
                     return Err(messages::updated_index_provisioned_on_demand(name));
@@ -155,7 +165,7 @@ impl UpdateTable {
         let mut unprovisioned = Vec::new();
         for (name, throughput) in &mut settings.index_throughputs {
             match billing {
-                Billing::OnDemand => throughput.change(&Asked::default(), billing, Some(name), now_ms)?,
+                Billing::OnDemand => throughput.change(&RequestedThroughput::default(), billing, Some(name), now_ms)?,
                 Billing::Provisioned if throughput.provisioned.is_some() || self.deleted() == Some(name) => {}
                 Billing::Provisioned => unprovisioned.push(name.as_str()),
             }
@@ -182,7 +192,7 @@ impl UpdateTable {
     }
 }
 
-impl Task for UpdateTable {
+impl Command for UpdateTable {
     fn needs(&self) -> Vec<Need> {
         need(Access::Manage, &self.table)
     }
@@ -191,33 +201,33 @@ impl Task for UpdateTable {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.update(pool, None).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.update(bucket, None).await
     }
 }
 
-impl Task for UpdateWithStream {
+impl Command for UpdateWithStream {
     fn needs(&self) -> Vec<Need> {
-        self.0.needs()
+        self.update.needs()
     }
 
     fn mode(&self) -> Mode {
         Mode::Write
     }
 
-    async fn run(&self, pool: &Pool) -> Result<Reply> {
-        self.0.update(pool, Some(self.1)).await
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        self.update.update(bucket, Some(self.view)).await
     }
 }
 
 impl UpdateTable {
-    async fn update(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
-        let (mut table, now_ms) = (existing(pool, &self.table).await?, pool.tx.moment().wall_ms);
-        let mut settings = Settings::read(pool, &table).await?;
+    async fn update(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
+        let (mut table, now_ms) = (existing(bucket, &self.table).await?, bucket.tx.moment().wall_ms);
+        let mut settings = Settings::read(bucket, &table).await?;
         match (view, self.disables_stream) {
-            (Some(view), _) => streams::enable(pool, &mut table, view, &settings.region).await?,
+            (Some(view), _) => streams::enable(bucket, &mut table, view, &settings.region).await?,
             (None, true) if table.stream_topic().is_none() => return Err(messages::no_stream(&table.name)),
-            (None, true) => streams::disable(pool, &mut table).await?,
+            (None, true) => streams::disable(bucket, &mut table).await?,
             (None, false) => {}
         }
         if self.options.ends_encryption() && settings.encryption_key.is_none() {
@@ -230,24 +240,24 @@ impl UpdateTable {
             settings.class_changed_ms = Some(now_ms);
         }
         if let Some(IndexChange::Create(index)) = &self.index_change {
-            add_index(pool, &mut table, &mut settings, index).await?;
+            add_index(bucket, &mut table, &mut settings, index).await?;
         }
-        let mut description = Description::new(pool, &table, &settings, pool.counts(&table).await);
+        let mut description = Description::new(bucket, &table, &settings, bucket.counts(&table).await);
         description.changed = self.index_change.as_ref().map(|change| match change {
             IndexChange::Create(index) => (&*index.name, "CREATING"),
             IndexChange::Delete(name) => (&**name, "DELETING"),
         });
         let reply = Reply::new().with("TableDescription", description.whole(self.status()));
         if let Some(name) = self.deleted() {
-            delete_index(pool, &mut table, &mut settings, name).await?;
+            delete_index(bucket, &mut table, &mut settings, name).await?;
         }
-        pool.put_schema(&table);
-        settings.write(pool, &table)?;
+        bucket.put_schema(&table);
+        settings.write(bucket, &table)?;
         Ok(reply)
     }
 }
 
-async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, index: &NewIndex) -> Result<()> {
+async fn add_index(bucket: &Bucket, table: &mut Table, settings: &mut Settings, index: &NewIndex) -> Result<()> {
     let name = &index.name;
     if table.index(name).is_some() {
         return Err(messages::index_exists());
@@ -262,9 +272,9 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     }
     let throughput = Throughput::new(&index.throughput, settings.billing, Some(name))?;
     settings.index_throughputs.insert(name.clone(), throughput);
-    pool.check_space()?;
-    let number = numbers::take(pool, &table.name).await?;
-    let is_backfilling = chores::backfill_index(pool, table, number).await;
+    bucket.check_space()?;
+    let number = numbers::take(bucket, &table.name).await?;
+    let is_backfilling = tasks::backfill_index(bucket, table, number).await;
     table.indexes.push(Index {
         is_backfilling,
         ..index.in_scope(Scope::Global(number))
@@ -272,15 +282,15 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     check_schema(table)
 }
 
-async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, name: &str) -> Result<()> {
+async fn delete_index(bucket: &Bucket, table: &mut Table, settings: &mut Settings, name: &str) -> Result<()> {
     let found = table.global_indexes().find(|(_, index)| index.name == name);
     let (number, _) = found.ok_or_else(|| no_global_index(table, "delete", name))?;
     table.indexes.retain(|index| index.name != name);
     settings.index_throughputs.remove(name);
-    let mut counts = pool.take_counts(table).await;
+    let mut counts = bucket.take_counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
-    pool.put_counts(crate::names::counts(table.number, Slot(0)), &counts);
-    numbers::give_up(pool, number, Vec::new()).await
+    bucket.put_counts(names::counts(table.number, Slot(0)), &counts);
+    numbers::mark_dropped(bucket, number, Vec::new()).await
 }
 
 fn no_global_index(table: &Table, verb: &str, name: &str) -> Error {

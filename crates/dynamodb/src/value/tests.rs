@@ -8,10 +8,10 @@ use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use serde_json::json;
 
-use super::{Item, Number, StoredItem, Value, item_from_json_in, item_size, write_item};
-use crate::error::Result;
-use crate::json::Json;
-use crate::messages::values::{self as messages, Wording};
+use crate::protocol::error::Result;
+use crate::protocol::json::Json;
+use crate::value::messages::{self, Wording};
+use crate::value::{Item, Number, StoredItem, Value, item_from_json_in, item_size, write_item};
 
 fn read_in(json: &[u8], wording: Wording) -> Result<Item> {
     item_from_json_in(&Json::parse(json)?.json, wording)
@@ -32,7 +32,7 @@ fn as_key(value: &Value) -> Vec<u8> {
     out
 }
 
-/// Many are near the ends of the range, or have runs of 0 and 9, which carry and cancel.
+/// Generates numbers of which many are near the ends of the range, or have runs of 0 and 9, which carry and cancel.
 fn number_text() -> impl Strategy<Value = String> {
     let mantissa = prop_oneof![
         "[0-9]{1,3}",

@@ -1,7 +1,7 @@
 //! What one request may cost the leader: the size of its job, its work, and its pauses.
 
 use serde_json::{Map, Value, json};
-use torc_dynamodb::{DynamoDb, Operation, Plan, Response};
+use torc_dynamodb::{DynamoDb, Operation, RequestPlan, Response};
 use torc_txn::{Ending, Job, Languages};
 
 use crate::harness::{CALLER, Db};
@@ -13,30 +13,30 @@ const TOO_MUCH_WORK: &str = "ValidationException: The request needs more than 10
 fn job(operation: &str, request: &Value) -> Job {
     let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
     match operation.plan(request.to_string().as_bytes(), &CALLER) {
-        Ok(Plan::Call(call)) => call.job,
+        Ok(RequestPlan::Call(call)) => call.job,
         other => panic!("{other:?}"),
     }
 }
 
-/// A set has one JSON value for each member.
+/// A number set of this size, which takes one JSON value for each member.
 fn numbers(count: usize) -> Value {
     json!({"NS": Vec::from_iter((0..count).map(|number| number.to_string()))})
 }
 
-/// An item of 200,000 bytes, with a value for every two.
+/// An item of 200,000 bytes, with one value for every two bytes.
 fn dense(pk: &str) -> Value {
     with(key(pk), json!({"v": {"L": vec![json!({"NULL": true}); 100_000]}}))
 }
 
-/// So many tests, none of which holds.
+/// A condition with `count` tests, none of which holds.
 fn searches(count: usize, name: &str, value: &str) -> String {
     vec![format!("contains({name},{value})"); count].join(" OR ")
 }
 
 fn pauses(db: &mut Db, operation: &str, request: &Value) -> usize {
-    let before = db.pool.0.pauses;
+    let before = db.bucket.0.pauses;
     db.send(operation, request, &CALLER);
-    db.pool.0.pauses - before
+    db.bucket.0.pauses - before
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
         let job = Languages::default()
             .with(DynamoDb)
             .check(Job::from_bytes(bytes).unwrap());
-        let Ending::Answered(replies) = db.pool.0.call(&job.unwrap()).ending else {
+        let Ending::Answered(replies) = db.bucket.0.call(&job.unwrap()).ending else {
             panic!("an answer");
         };
         assert_eq!((Response::of(&replies).status, &db.records()), (503, &before));
@@ -137,7 +137,7 @@ fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
 #[test]
 fn the_items_of_a_batch_are_decoded_between_pauses() {
     let request = json!({"RequestItems": {"plain": [putting(dense("a")), putting(dense("b"))]}});
-    // Each is decoded and encoded.
+    // Each item is decoded and encoded.
     assert!(pauses(&mut db(), "BatchWriteItem", &request) >= 4);
 }
 

@@ -1,4 +1,4 @@
-//! A client of a pool in memory.
+//! A client of a bucket in memory.
 
 use serde_json::Value;
 use torc_dynamodb::{Caller, InMemory};
@@ -14,7 +14,7 @@ pub const CALLER: Caller<'static> = Caller {
 
 #[derive(Default)]
 pub struct Db {
-    pub pool: InMemory,
+    pub bucket: InMemory,
 }
 
 impl Db {
@@ -25,7 +25,7 @@ impl Db {
             "DynamoDB{}_20120810.{operation}",
             if is_of_streams { "Streams" } else { "" }
         );
-        let response = self.pool.request(&target, request.to_string().as_bytes(), caller);
+        let response = self.bucket.request(&target, request.to_string().as_bytes(), caller);
         let body = (!response.body.is_empty()).then(|| serde_json::from_slice(&response.body).expect("JSON"));
         (response.status, body.unwrap_or_default())
     }

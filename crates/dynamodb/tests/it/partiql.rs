@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use torc_dynamodb::{Access, Operation, Plan};
+use torc_dynamodb::{Access, Operation, RequestPlan};
 
 use crate::harness::{CALLER, Db};
 use crate::pages::{filled, key, n, put, s, shop, sort_keys, with};
@@ -33,7 +33,7 @@ fn all_pages(mut send: impl FnMut(&Value) -> Value, mut request: Value) -> Vec<V
     pages
 }
 
-/// The keys of each page, as `a0 a1`.
+/// Runs a SELECT page by page, and returns the keys of each page, as in `a0 a1`.
 pub fn pages(db: &mut Db, rest: &str, limit: u32) -> Vec<String> {
     let request = json!({"Statement": format!("SELECT * FROM Shop {rest}"), "Limit": limit});
     let name = |item: &Value| {
@@ -50,7 +50,7 @@ pub fn pages(db: &mut Db, rest: &str, limit: u32) -> Vec<String> {
         .collect()
 }
 
-/// The partitions `a`, `b` and `c`, each with the sort keys 0 to 3, and `x` at 0 or 1.
+/// A table with the partitions `a`, `b` and `c`. Each has the sort keys 0 to 3, and an attribute `x` that is 0 or 1.
 pub fn grid() -> Db {
     let mut db = shop();
     for partition in ["a", "b", "c"] {
@@ -238,7 +238,7 @@ fn a_select_gets_across_deleted_records() {
 fn each_statement_needs_the_grant_of_its_table() {
     let plan = |operation: &str, request: Value| {
         let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
-        let Ok(Plan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
+        let Ok(RequestPlan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
             panic!("{request}")
         };
         let needs: Vec<_> = call.needs.into_iter().map(|need| (need.access, need.table)).collect();

@@ -1,0 +1,86 @@
+//! Compiled requests, which travel to the leader as jobs. They are encoded with postcard, which names no fields. So a
+//! later release may add variants at the end of an enum, behind a feature bit, but may change nothing else.
+
+use serde::{Deserialize, Serialize};
+use torc_txn::{Job, JobWriter, Language};
+
+use crate::command::{Command, Mode, commands};
+use crate::dispatch::language::DynamoDb;
+use crate::mutants::{Mutant, active};
+use crate::protocol::caller::{Attempt, Need, TableNames};
+use crate::tables::{self, Inventory, Restore};
+
+commands! {
+    Request {
+        Tables(tables::Request),
+        Items(crate::items::Request),
+        QueryScan(crate::query_scan::Request),
+        PartiQl(crate::partiql::Request),
+        Streams(crate::streams::Request),
+        Sweep(crate::sweep::Request),
+    }
+}
+
+/// The body of a job.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Envelope {
+    /// Only writes carry their attempt, since only they must not apply twice.
+    pub attempt: Option<Attempt>,
+    pub request: Request,
+}
+
+impl Envelope {
+    pub(crate) fn of(job: &Job) -> Option<Self> {
+        let body = job.body().rest();
+        let (envelope, rest): (Self, _) = postcard::take_from_bytes(&body).ok()?;
+        let is_valid = rest.is_empty() && job.may_write() == (envelope.request.mode() == Mode::Write);
+        is_valid.then_some(envelope)
+    }
+}
+
+/// A compiled request, ready to be authorized and sent to the tables' bucket.
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub job: Job,
+    /// The grants that the caller must have, without duplicates.
+    pub needs: Vec<Need>,
+    /// True for a read without `ConsistentRead`, which a follower may answer.
+    pub may_be_stale: bool,
+}
+
+impl Call {
+    pub(crate) fn new(request: Request, attempt: Option<Attempt>) -> Self {
+        let (mode, mut needs) = (request.mode(), request.needs());
+        needs.sort();
+        needs.dedup();
+        let mut writer = JobWriter::new(DynamoDb::ID);
+        if mode == Mode::Write {
+            writer.set_may_write();
+        }
+        let attempt = attempt.filter(|_| mode == Mode::Write);
+        let out = std::mem::take(writer.out());
+        *writer.out() = postcard::to_extend(&Envelope { attempt, request }, out).expect("its lengths are known");
+        let job = writer.finish();
+        let may_be_stale = mode == Mode::EventualRead || active(Mutant::ConsistentReadStale);
+        Self {
+            job,
+            needs,
+            may_be_stale,
+        }
+    }
+}
+
+/// A call that lists the visible tables and their global indexes as if they were buckets, in the order of the tables'
+/// names. The body of its response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an
+/// index is named `ddb.Orders/by-date` and has the mode `index`.
+pub fn inventory(visible: Option<&[TableNames]>) -> Call {
+    let visible = visible.map(Vec::from);
+    Call::new(Request::Tables(tables::Request::Inventory(Inventory { visible })), None)
+}
+
+impl Restore {
+    /// The job that performs this step. [`Response::of`](crate::Response::of) reads its reply.
+    pub fn job(self) -> Job {
+        Call::new(Request::Tables(tables::Request::Restore(self)), None).job
+    }
+}

@@ -1,0 +1,77 @@
+//! The entry points by which the database plans and runs DynamoDB's jobs and its sweep. A job is one request.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::feed::Write;
+use torc_txn::groups::Plan;
+use torc_txn::{Job, Language, LanguageId, Name, Tx};
+
+use crate::command::Command;
+use crate::dispatch::attempts;
+use crate::dispatch::job::{Call, Envelope, Request};
+use crate::dispatch::response::{EncodedReply, StatusReply};
+use crate::storage::bucket::Bucket;
+use crate::sweep;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DynamoDb;
+
+impl Language for DynamoDb {
+    const ID: LanguageId = LanguageId(1);
+    const PLANS: bool = true;
+
+    /// Accepts every job without decoding it: these jobs declare no key, and `run` refuses a malformed one.
+    fn check(&self, job: Job) -> Option<Job> {
+        Some(job)
+    }
+
+    async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Plan {
+        let (bucket, mut plan) = (Bucket::new(tx), Plan::default());
+        if let Some(Envelope { attempt, request }) = Envelope::of(job) {
+            request.plan(&bucket, &mut plan).await;
+            if let Some(attempt) = attempt {
+                plan.read(attempts::name_of(&bucket, &request, attempt).await);
+            }
+        }
+        plan
+    }
+
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        sweep::on_writes(&Bucket::new(tx.clone()), writes, are_adopted)
+    }
+
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        sweep::on_rescue(shared, id);
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
+        let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
+        let bucket = Bucket::new(tx);
+        let StatusReply { status, body } = match attempt.filter(|_| job.may_write()) {
+            Some(attempt) => attempts::once(&bucket, &request, attempt).await,
+            None => match bucket.tx.operation(request.run(&bucket)).await {
+                Ok(body) => StatusReply { status: 200, body },
+                Err(error) => StatusReply {
+                    status: error.kind.status(),
+                    body: error.body(),
+                },
+            },
+        };
+        bucket.tx.reply(|out, _| {
+            body.write_outcome(status, out);
+            true
+        })
+    }
+
+    fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
+        replies.extend_from_slice(&EncodedReply::from(&Err(error.into())).0);
+    }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
+        let bucket = Bucket::new(tx);
+        let submit = |request| bucket.tx.run_apart(Call::new(Request::Sweep(request), None).job);
+        sweep::run_piece(&bucket, submit).await
+    }
+}

@@ -1,0 +1,376 @@
+//! Keeps global indexes up to date in a split bucket. A write that can't reach an entry's slot queues the entry's name
+//! in the item's slot. A *delivery* locks both slots, and derives the entry from the item as it is then. So deliveries
+//! need no order and can be repeated, and a split moves the queue with the items. A repair (`sweep::repair`) also
+//! queues in the entry's slot; the two slots are then swapped in the name.
+//!
+//! ```text
+//! index | 'Q', or 'P' for a backfill | the item's slot, as a prefix | the entry's slot (2) | id (16)      both names
+//! ```
+
+use std::cell::RefCell;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+use torc_txn::groups::Plan;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::{end_of, is_name};
+
+use crate::command::{Command, Mode};
+use crate::indexes::entries::entry;
+use crate::mutants::{Mutant, active};
+use crate::protocol::caller::Need;
+use crate::protocol::error::Result;
+use crate::protocol::fingerprint::fingerprint;
+use crate::protocol::reply::Reply;
+use crate::storage::bucket::Bucket;
+use crate::storage::counts::CountsRecord;
+use crate::storage::names::{self, BACKFILL_QUEUE, Bounds, Slot, TableNumber, WRITE_QUEUE};
+use crate::storage::schema::{Scope, Table};
+use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, table_of};
+use crate::value::StoredItem;
+
+/// The most entries in one delivery, which locks two slots for each.
+const DELIVERY_ENTRIES: usize = 256;
+/// With more entries than this in its queues, a group refuses writes that would add to them.
+const QUEUED_MAX: usize = 100_000;
+/// The longest wait for a delivery before the next is asked for, in milliseconds.
+const PAUSE_MS_MAX: u64 = 2_000;
+
+/// A job that brings queued index entries in line with their items.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Delivery(Vec<Queued>);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Queued {
+    table: String,
+    name: Name,
+    item: Name,
+    entry: Name,
+}
+
+/// What a leader knows of its group's queues.
+#[derive(Default)]
+struct Queues {
+    /// The names of the queue records, ordered by the slot of their entry, so that a delivery involves few groups.
+    names: BTreeSet<(Slot, Name)>,
+    /// How many of those records each index's backfill has queued.
+    of_backfills: BTreeMap<TableNumber, usize>,
+    /// Where the next delivery begins.
+    from: Option<(Slot, Name)>,
+    /// While a delivery is under way, the time at which the next may begin even so; otherwise 0.
+    busy_until_ms: u64,
+    /// How much time the last delivery was given.
+    pause_ms: u64,
+    /// The indexes whose queues may have records that are not in `names`, each with the name at which its search
+    /// continues.
+    unsearched: BTreeMap<TableNumber, Name>,
+    /// The schema at which a new leader's search for global indexes continues; empty at first.
+    schemas_from: Name,
+    knows_indexes: bool,
+    search_due_ms: u64,
+}
+
+/// Writes or deletes an index entry of the given item. That happens at once if the job can reach the entry's slot, and
+/// otherwise through a queue.
+pub(crate) async fn set_or_queue(
+    bucket: &Bucket,
+    table: &Table,
+    item: &Name,
+    name: Name,
+    entry: Option<StoredItem>,
+    queue: u8,
+) {
+    let (index, slot) = (TableNumber::of(&name).expect("it is an entry's"), Slot::of(&name));
+    if bucket.tx.can_reach(slot.0) {
+        return set(bucket, table, index, name, entry).await;
+    }
+    enqueue(bucket, item, &name, queue, Slot::of(item), slot);
+}
+
+/// Queues an entry in its own slot. This is for a group that has the entry, but can't see whether the item still calls
+/// for it.
+pub(crate) fn queue_at_entry(bucket: &Bucket, item: &Name, entry: &Name) {
+    enqueue(bucket, item, entry, BACKFILL_QUEUE, Slot::of(entry), Slot::of(item));
+}
+
+fn enqueue(bucket: &Bucket, item: &Name, entry: &Name, queue: u8, own: Slot, other: Slot) {
+    let index = TableNumber::of(entry).expect("it is an entry's");
+    // The record omits the first three bytes of both names, since a restore gives the table and the index other
+    // numbers.
+    let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
+    let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
+    bucket
+        .tx
+        .put(names::at(index, queue, own.hash_prefix(), &rest), record.into());
+}
+
+async fn set(bucket: &Bucket, table: &Table, index: TableNumber, name: Name, new: Option<StoredItem>) {
+    let old = bucket.tx.get(&name).await.map(StoredItem);
+    let [old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(StoredItem::size));
+    if old_size != new_size {
+        let CountsRecord { name, mut counts } = bucket.counts_near(table.number, &name).await;
+        counts.replace(Some(Scope::Global(index)), old_size, new_size);
+        bucket.put_counts(name, &counts);
+    }
+    match new {
+        _ if old == new => {}
+        Some(new) => bucket.tx.put(name, new.0),
+        None => bucket.tx.delete(name),
+    }
+}
+
+impl Queued {
+    fn of(table: &Table, name: Name, record: &[u8]) -> Option<Self> {
+        let (item, entry): (&[u8], &[u8]) = postcard::from_bytes(record).ok()?;
+        Some(Self {
+            table: table.name.clone(),
+            item: [&table.space(None), item].concat().into(),
+            entry: [&names::space(TableNumber::of(&name)?, names::ITEMS), entry]
+                .concat()
+                .into(),
+            name,
+        })
+    }
+
+    /// Brings the entry in line with its item, and deletes the queue record. Returns the bytes of the item.
+    async fn deliver(&self, bucket: &Bucket) -> Result<usize> {
+        let Self {
+            name,
+            item,
+            entry: entry_name,
+            ..
+        } = self;
+        let (table, number) = (bucket.find(&self.table).await?, TableNumber::of(name));
+        let is_queued = is_name(name) && [BACKFILL_QUEUE, WRITE_QUEUE].contains(&name[2]);
+        let Some(table) = table.filter(|table| is_queued && is_name(item) && item.starts_with(&table.space(None)))
+        else {
+            return Ok(0);
+        };
+        let found = table.global_indexes().find(|(own, _)| Some(*own) == number);
+        let is_entry = |index| is_name(entry_name) && entry_name.starts_with(&table.space(Some(index)));
+        let Some((number, index)) = found.filter(|(_, index)| is_entry(index)) else {
+            return Ok(0);
+        };
+        let stored = bucket.tx.get(item).await.map(StoredItem);
+        // An item that can't be decoded has no entry, as in a backfill.
+        let attributes = match &stored {
+            Some(stored) => bucket.decode(stored).await.unwrap_or_default(),
+            None => Default::default(),
+        };
+        let due = entry(bucket, &table, index, &attributes, item).await;
+        let due = due.filter(|due| due.name == entry_name || active(Mutant::DeliveryIgnoresKeys));
+        set(bucket, &table, number, entry_name.clone(), due.map(|due| due.item)).await;
+        bucket.tx.delete(name.clone());
+        Ok(stored.map_or(0, |stored| stored.0.len()))
+    }
+}
+
+impl Command for Delivery {
+    /// Only the sweep sends this, so it needs no grants.
+    fn needs(&self) -> Vec<Need> {
+        Vec::new()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+        for Queued { table, item, entry, .. } in &self.0 {
+            // Reading the schema while planning makes the transaction fetch it along with its locks.
+            drop(bucket.find(table).await);
+            plan.read(item.clone());
+            plan.read(entry.clone());
+        }
+        Some(())
+    }
+
+    async fn run(&self, bucket: &Bucket) -> Result<Reply> {
+        let mut bytes = 0;
+        for queued in self.0.iter().take(DELIVERY_ENTRIES) {
+            bytes += queued.deliver(bucket).await?;
+            if bytes >= TURN_BYTES {
+                break;
+            }
+        }
+        Ok(Reply::new())
+    }
+}
+
+impl Queues {
+    fn note(&mut self, name: &[u8], is_there: bool) {
+        let (Some(index), Some(slot)) = (TableNumber::of(name), names::rest(name).first_chunk()) else {
+            return;
+        };
+        // The name is copied, because it may be a slice that would keep a whole job in memory.
+        let key = (Slot(u16::from_be_bytes(*slot)), Bytes::copy_from_slice(name));
+        let change = match is_there {
+            true if self.names.len() >= 2 * QUEUED_MAX => return drop(self.unsearched.insert(index, Name::new())),
+            true => isize::from(self.names.insert(key)),
+            false => -isize::from(self.names.remove(&key)),
+        };
+        if name[2] == BACKFILL_QUEUE {
+            let count = self.of_backfills.entry(index).or_default();
+            *count = count.saturating_add_signed(change);
+            self.of_backfills.retain(|_, count| *count > 0);
+        }
+    }
+
+    /// Notes the start of a delivery, and returns true if the last one has not ended. That one may still wait for
+    /// locks, for which the new one will compete, so each is given twice as long as the one before.
+    fn begin_delivery(&mut self, now_ms: u64) -> bool {
+        let has_failed = self.busy_until_ms > 0;
+        let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
+        self.pause_ms = pause_ms.min(PAUSE_MS_MAX);
+        self.busy_until_ms = now_ms + self.pause_ms;
+        has_failed
+    }
+
+    fn next_names(&mut self) -> Vec<Name> {
+        let from = self.from.take().unwrap_or((Slot(0), Name::new()));
+        let in_turn = self.names.range(&from..).chain(self.names.range(..&from));
+        let next = Vec::from_iter(in_turn.take(DELIVERY_ENTRIES).cloned());
+        self.from = next.last().map(|(slot, name)| (*slot, names::after(name)));
+        next.into_iter().map(|(_, name)| name).collect()
+    }
+}
+
+/// Notes that a job has written or deleted a queue record. Returns true if the next delivery is due at once.
+pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
+    let mut queues = queues.borrow_mut();
+    queues.note(name, is_there);
+    bucket.tx.set_behind(queues.names.len() > QUEUED_MAX);
+    if is_adopted && !is_there {
+        queues.busy_until_ms = 0;
+    }
+    !is_there && (queues.names.len() >= DELIVERY_ENTRIES || name[2] == BACKFILL_QUEUE)
+}
+
+/// Schedules a search of the queues of a table whose schema was written, since a restore may have brought queue records
+/// with it.
+pub(crate) fn on_schema(bucket: &Bucket, name: &[u8], record: &Bytes) {
+    let table = str::from_utf8(names::rest(name)).ok();
+    if let Some(table) = table.and_then(|table| bucket.decode_schema(table, record).ok()) {
+        let queues = bucket.tx.memo::<RefCell<Queues>>();
+        (queues.borrow_mut().unsearched).extend(table.global_indexes().map(|(number, _)| (number, Name::new())));
+    }
+}
+
+pub(crate) fn may_have_entries(bucket: &Bucket) -> bool {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
+    let queues = queues.borrow();
+    !(queues.knows_indexes && queues.unsearched.is_empty() && queues.names.is_empty())
+}
+
+/// How many entries of the index's backfill are queued in this group; `None` if that is not known yet.
+pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
+    let queues = queues.borrow();
+    let is_known = queues.knows_indexes && !queues.unsearched.contains_key(&index);
+    is_known.then(|| queues.of_backfills.get(&index).copied().unwrap_or(0))
+}
+
+/// Delivers the entries that lie within the group, and submits a transaction for the rest. Returns true if more is due
+/// at once.
+pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
+    let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.moment().time_ms);
+    let is_searching = search(bucket, &queues).await;
+    if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
+        return is_searching;
+    }
+    // A damaged record may be why the last delivery has failed. Reads that tolerate damage are slower, so they are used
+    // only then.
+    let has_failed = queues.borrow_mut().begin_delivery(now_ms);
+    let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
+    let (mut apart, mut bytes) = (Vec::new(), 0);
+    for name in next {
+        let number = TableNumber::of(&name).expect("it was noted");
+        if let Entry::Vacant(unread) = tables.entry(number) {
+            unread.insert(table_of(bucket, number).await);
+        }
+        let Ok(table) = &tables[&number] else { continue };
+        let is_live = |table: &&_| Table::global_indexes(table).any(|(own, _)| own == number);
+        let table = table.as_deref().filter(is_live);
+        let record = match table.filter(|_| bucket.tx.slots().contains(Slot::of(&name).0)) {
+            Some(_) if has_failed => peek(bucket, &name).await,
+            Some(_) => bucket.tx.get(&name).await,
+            None => None,
+        };
+        match table
+            .zip(record)
+            .and_then(|(table, record)| Queued::of(table, name.clone(), &record))
+        {
+            None => queues.borrow_mut().note(&name, false),
+            Some(queued) if has_failed && peek(bucket, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
+            Some(queued) if bucket.tx.may_clean(&queued.item) && bucket.tx.may_clean(&queued.entry) => {
+                bytes += bucket.tx.operation(queued.deliver(bucket)).await.unwrap_or(0);
+            }
+            Some(queued) => {
+                bytes += queued.item.len() + queued.entry.len();
+                apart.push(queued);
+            }
+        }
+        if bytes >= TURN_BYTES {
+            break;
+        }
+    }
+    bucket.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
+    if apart.is_empty() {
+        queues.borrow_mut().busy_until_ms = 0;
+    }
+    // Entries that a repair has queued go in a delivery of their own. Their items lie in other groups, where damage
+    // can't be seen from here, and must not hold up the entries of this group's writes.
+    let (own, foreign) = (apart.into_iter()).partition(|queued| Slot::of(&queued.name) == Slot::of(&queued.item));
+    for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
+        submit(Delivery(delivery));
+    }
+    is_searching
+}
+
+/// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left; true if there is more.
+async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
+    let now_ms = bucket.tx.moment().time_ms;
+    let (knows_indexes, next) = {
+        let queues = &mut *queues.borrow_mut();
+        let next = queues
+            .unsearched
+            .first_key_value()
+            .map(|(index, from)| (*index, from.clone()));
+        let is_idle = queues.knows_indexes && (next.is_none() || queues.names.len() > QUEUED_MAX);
+        if is_idle || now_ms < queues.search_due_ms {
+            return false;
+        }
+        queues.search_due_ms = now_ms + RETRY_MS;
+        (queues.knows_indexes, next)
+    };
+    if let Some((index, from)) = next.filter(|_| knows_indexes) {
+        let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).start.max(from);
+        let page = page(
+            bucket,
+            start,
+            end_of(&names::space(index, WRITE_QUEUE)),
+            PAGE_RECORDS_MAX,
+        )
+        .await;
+        let queues = &mut *queues.borrow_mut();
+        match page.next {
+            Some(from) => queues.unsearched.insert(index, from),
+            None => queues.unsearched.remove(&index),
+        };
+        page.records.iter().for_each(|(name, _)| queues.note(name, true));
+    } else {
+        let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::SCHEMAS));
+        let start = start.max(queues.borrow().schemas_from.clone());
+        let page = page(bucket, start, end, 100).await;
+        (page.records.iter()).for_each(|(name, record)| on_schema(bucket, name, record));
+        let queues = &mut *queues.borrow_mut();
+        (queues.knows_indexes, queues.schemas_from) = (page.next.is_none(), page.next.unwrap_or_default());
+    }
+    let queues = &mut *queues.borrow_mut();
+    queues.search_due_ms = 0;
+    !queues.knows_indexes || !queues.unsearched.is_empty()
+}

@@ -1,0 +1,59 @@
+//! Counts a job's work, in estimated nanoseconds. The count decides when the job yields to the node's other work, when
+//! a page or a batch ends, and when a request is refused because it would hold up all tables for too long. The
+//! estimates depend on the data alone, so all leaders decide alike.
+
+use crate::limits::JOB_WORK_MAX;
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::too_much_work;
+use crate::storage::bucket::Bucket;
+use crate::storage::schema::Table;
+use crate::value::{Item, StoredItem, item_weight};
+
+/// The cost of building and dropping one value. Each of its bytes costs one more nanosecond.
+const BUILT_VALUE_NS: usize = 128;
+/// The cost of skipping over a stored byte, which may be a whole value.
+pub(crate) const PASSED_BYTE_NS: usize = 4;
+/// The cost of finding a name or comparing a value, apart from its bytes.
+pub(crate) const VISIT_NS: usize = 16;
+
+impl Bucket {
+    /// Counts work, and pauses if that is due.
+    pub(crate) async fn spend(&self, ns: usize) {
+        let before = self.work();
+        self.spent_ns.set(self.spent_ns.get() + ns);
+        self.tx.work(self.work() - before).await;
+    }
+
+    /// The job's work so far, in microseconds.
+    pub(crate) fn work(&self) -> usize {
+        self.spent_ns.get() / 1_000
+    }
+
+    pub(crate) fn check_work(&self) -> Result<()> {
+        if self.work() > JOB_WORK_MAX {
+            return Err(too_much_work());
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn decode(&self, stored: &StoredItem) -> Result<Item> {
+        let item = stored.decode()?;
+        self.spend(item_weight(&item, BUILT_VALUE_NS)).await;
+        Ok(item)
+    }
+
+    /// Decodes only the attributes that are keys of the table or of an index.
+    pub(crate) async fn decode_keys(&self, table: &Table, stored: &StoredItem) -> Result<Item> {
+        let names = Vec::from_iter(table.key_attributes().map(|key| key.name.as_str()));
+        let item = stored.decode_only(|name| names.contains(&name))?;
+        let passing_ns = stored.0.len() * (PASSED_BYTE_NS + names.len() / 8);
+        self.spend(passing_ns + item_weight(&item, BUILT_VALUE_NS)).await;
+        Ok(item)
+    }
+
+    /// Encodes an item that the job has built, and counts the work of building it too.
+    pub(crate) async fn encode(&self, item: &Item) -> StoredItem {
+        self.spend(item_weight(item, BUILT_VALUE_NS)).await;
+        StoredItem::new(item)
+    }
+}

@@ -1,0 +1,149 @@
+//! Deletes expired items. It visits only the slots in which the [`ExpirySchedule`] says that something is due.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use torc_txn::{Name, TimeIndex};
+
+use crate::items::write::delete;
+use crate::protocol::error::Result;
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{Slot, TableNumber};
+use crate::storage::schema::Table;
+use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::ttl::schedule::{ExpiryCursor, ExpirySchedule, PAGE_RECORDS, search};
+use crate::ttl::{self, Expiry};
+use crate::value::StoredItem;
+
+/// As at AWS, a date that is more than five years old is taken for a mistake, and the item stays.
+const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
+
+/// Deletes a bounded number of expired items. Returns true if more is due at once.
+pub(super) async fn turn(bucket: &Bucket) -> bool {
+    let (schedule, moment) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.moment());
+    schedule.borrow_mut().recover(moment.time_ms);
+    let is_searching = search(bucket, &schedule).await;
+    if moment.is_wall_unsound {
+        return is_searching;
+    }
+    let mut turn = Turn {
+        bucket,
+        schedule: &schedule,
+        now: moment.wall_ms / 1_000,
+        records_left: TURN_ITEMS + std::mem::take(&mut schedule.borrow_mut().added),
+        bytes: 0,
+        tables: BTreeMap::new(),
+    };
+    let records_max = turn.records_left;
+    while !turn.is_over() {
+        let Some((slot, from)) = schedule.borrow_mut().visit(turn.now) else {
+            break;
+        };
+        let next = turn.expire_slot(slot, from).await;
+        bucket.tx.settle();
+        let mut schedule = schedule.borrow_mut();
+        schedule.visiting = None;
+        if let Some(next) = next {
+            schedule.note(slot, next);
+        }
+    }
+    let swept = u64::from(records_max - turn.records_left);
+    let lag_ms = schedule.borrow_mut().lag_ms(&moment);
+    match lag_ms {
+        Some(lag_ms) => bucket.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
+        None => bucket.tx.note_swept(TimeIndex::OfLanguage, swept, None),
+    }
+    is_searching || schedule.borrow().is_due(turn.now)
+}
+
+struct Turn<'a> {
+    bucket: &'a Bucket,
+    schedule: &'a RefCell<ExpirySchedule>,
+    /// Seconds since 1970.
+    now: u64,
+    records_left: u32,
+    bytes: usize,
+    tables: BTreeMap<TableNumber, Result<Option<Rc<Table>>>>,
+}
+
+impl Turn<'_> {
+    fn is_over(&self) -> bool {
+        self.records_left == 0 || self.bytes >= TURN_BYTES
+    }
+
+    /// Handles one page of a slot's expiry records, and returns the position at which the slot continues.
+    async fn expire_slot(&mut self, slot: Slot, ExpiryCursor { second, item }: ExpiryCursor) -> Option<ExpiryCursor> {
+        let start = ttl::record_name(slot, second, &item);
+        if !self.bucket.tx.may_clean(&start) {
+            if self.bucket.tx.slots().contains(slot.0) {
+                let until_ms = self.bucket.tx.moment().time_ms + RETRY_MS;
+                self.schedule.borrow_mut().postpone(slot, second, until_ms);
+            }
+            return None;
+        }
+        let page = page(self.bucket, start, ttl::slot_end(slot), PAGE_RECORDS).await;
+        let records_left = self.records_left;
+        let mut next = page.next;
+        for (name, _) in page.records {
+            let Expiry { second, item } = ttl::parse_record_name(&name).unwrap_or_default();
+            if second > self.now || self.is_over() {
+                next = Some(name);
+                break;
+            }
+            self.records_left -= 1;
+            if self.expire(second, &name.slice_ref(item)).await.is_ok() {
+                self.bucket.tx.delete(name);
+            } else {
+                let until_ms = self.bucket.tx.moment().time_ms + REPAIR_MS;
+                self.schedule.borrow_mut().postpone(slot, second, until_ms);
+            }
+        }
+        // A page without work costs a read too.
+        self.records_left = self.records_left.min(records_left - 1);
+        let next = next?;
+        let Expiry { second, item } = ttl::parse_record_name(&next)?;
+        // Item names can be long, so the position keeps one only if its second is due and may be partly done.
+        let item = if second <= self.now { item } else { &[] };
+        let item = Name::copy_from_slice(item);
+        Some(ExpiryCursor { second, item })
+    }
+
+    /// Deletes the item if it still expires in this second. An error means that a record is damaged, and nothing has
+    /// changed.
+    async fn expire(&mut self, second: u64, name: &Name) -> Result<()> {
+        let Some(number) = TableNumber::of(name).filter(|_| self.now - second <= AGE_SECONDS_MAX) else {
+            return Ok(());
+        };
+        let Some(table) = self.table(number).await? else {
+            return Ok(());
+        };
+        let (Some(attribute), Some(record)) = (&table.ttl, peek(self.bucket, name).await) else {
+            return Ok(());
+        };
+        // Each entry of an index has a name of up to two kilobytes to delete.
+        self.bytes += record.len() + (2 + table.indexes.len()) * record.len().min(2 << 10);
+        let stored = StoredItem(record);
+        let item = self.bucket.decode(&stored).await?;
+        if ttl::second_of(&item, attribute) != Some(second) {
+            return Ok(());
+        }
+        let deletion = delete(self.bucket, &table, name, &stored, &item);
+        self.bucket.tx.operation(deletion).await
+    }
+
+    async fn table(&mut self, number: TableNumber) -> Result<Option<Rc<Table>>> {
+        if let Some(known) = self.tables.get(&number) {
+            return known.clone();
+        }
+        let mut found = table_of(self.bucket, number).await;
+        found = found.map(|table| table.filter(|table| table.number == number));
+        // Deleting an item reads the counts. If they are damaged, that would abort the sweep for each item, so they are
+        // checked first.
+        if let Ok(Some(table)) = &found {
+            found = counts_of(self.bucket, table).await.and(found);
+        }
+        self.tables.insert(number, found.clone());
+        found
+    }
+}

@@ -1,0 +1,143 @@
+//! The leader's memory of where each slot's first expiry record may be. With it the sweep reads only the slots in which
+//! something is due, and does not scan the same tombstones twice.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::{Moment, Name};
+
+use crate::storage::bucket::Bucket;
+use crate::storage::names::{self, Bounds, Slot};
+use crate::storage::sweeping::{RETRY_MS, TURN_ITEMS, page};
+use crate::ttl::names::{parse_record_name, slot_end};
+
+/// The records in one scan. It is small, because most slots have few records that are due.
+pub(crate) const PAGE_RECORDS: u32 = 16;
+/// Pages that a new leader reads in a turn to find each slot's first record.
+const SEARCH_PAGES: usize = 64;
+
+/// A position among the expiry records of a slot. An empty item name stands for the start of the second.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ExpiryCursor {
+    pub second: u64,
+    pub item: Name,
+}
+
+impl ExpiryCursor {
+    fn start_of(second: u64) -> Self {
+        let item = Name::new();
+        Self { second, item }
+    }
+}
+
+/// Invariant: every expiry record is at or above its slot's position in `firsts` or `postponed`, unless the search has
+/// not reached it yet.
+#[derive(Default)]
+pub(crate) struct ExpirySchedule {
+    firsts: BTreeMap<Slot, ExpiryCursor>,
+    /// The slots of `firsts`, ordered by the second of their position.
+    queue: BTreeSet<(u64, Slot)>,
+    /// The slot that the running turn works on. If the next turn finds one here, the last turn was aborted.
+    pub visiting: Option<(Slot, u64)>,
+    /// The slots whose work was aborted or met a lock or damage, each with its first second. They are tried again at
+    /// `retry_ms`.
+    postponed: BTreeMap<Slot, u64>,
+    retry_ms: Option<u64>,
+    /// The name at which a new leader's search for expiry records continues; empty at first.
+    search_from: Name,
+    is_complete: bool,
+    search_due_ms: u64,
+    /// The expiry records written since the last turn. The next turn handles that many more, to keep up with the
+    /// writers.
+    pub added: u32,
+    /// Since when each turn has left records that are due, in the group's time.
+    behind_since_ms: Option<u64>,
+}
+
+impl ExpirySchedule {
+    pub(crate) fn note(&mut self, slot: Slot, position: ExpiryCursor) {
+        if self.firsts.get(&slot).is_some_and(|first| *first <= position) {
+            return;
+        }
+        let second = position.second;
+        if let Some(later) = self.firsts.insert(slot, position) {
+            self.queue.remove(&(later.second, slot));
+        }
+        self.queue.insert((second, slot));
+    }
+
+    pub(crate) fn is_due(&self, now: u64) -> bool {
+        self.queue.first().is_some_and(|(second, _)| *second <= now)
+    }
+
+    /// For how long the oldest due record has waited. An item may be written with a date that is long past, so the lag
+    /// is capped at the time for which the sweep has been behind.
+    pub(crate) fn lag_ms(&mut self, moment: &Moment) -> Option<u64> {
+        let seconds = self
+            .queue
+            .first()
+            .map(|(second, _)| second)
+            .into_iter()
+            .chain(self.postponed.values());
+        let first = seconds.min().map(|second| second.saturating_mul(1_000));
+        let since_ms = self.behind_since_ms.take().unwrap_or(moment.time_ms);
+        let lag_ms = moment.wall_ms.checked_sub(first?)?;
+        self.behind_since_ms = Some(since_ms);
+        Some(lag_ms.min(moment.time_ms.saturating_sub(since_ms)))
+    }
+
+    pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, ExpiryCursor)> {
+        let (second, slot) = self.is_due(now).then(|| self.queue.pop_first())??;
+        self.visiting = Some((slot, second));
+        self.firsts.remove_entry(&slot)
+    }
+
+    pub(crate) fn postpone(&mut self, slot: Slot, second: u64, until_ms: u64) {
+        let first = self.postponed.entry(slot).or_insert(second);
+        *first = second.min(*first);
+        self.retry_ms = Some(self.retry_ms.unwrap_or(u64::MAX).min(until_ms));
+    }
+
+    pub(crate) fn recover(&mut self, now_ms: u64) {
+        if let Some((slot, second)) = self.visiting.take() {
+            self.postpone(slot, second, now_ms + RETRY_MS);
+        }
+        if self.retry_ms.take_if(|retry_ms| *retry_ms <= now_ms).is_some() {
+            for (slot, second) in std::mem::take(&mut self.postponed) {
+                self.note(slot, ExpiryCursor::start_of(second));
+            }
+        }
+    }
+}
+
+/// Notes that a job has written an expiry record. If the job is rolled back, that costs the sweep one needless read.
+pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
+    let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
+    let mut schedule = schedule.borrow_mut();
+    schedule.note(slot, ExpiryCursor::start_of(second));
+    schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
+}
+
+/// Searches for each slot's first record among those that earlier leaders have left. Returns true if there may be more.
+pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> bool {
+    let now_ms = bucket.tx.moment().time_ms;
+    for _ in 0..SEARCH_PAGES {
+        if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
+            return false;
+        }
+        schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
+        let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::EXPIRIES));
+        let start = start.max(schedule.borrow().search_from.clone());
+        let page = page(bucket, start, end, PAGE_RECORDS).await;
+        let mut schedule = schedule.borrow_mut();
+        for (name, _) in &page.records {
+            let second = parse_record_name(name).map_or(0, |expiry| expiry.second);
+            schedule.note(Slot::of(name), ExpiryCursor::start_of(second));
+        }
+        let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
+        (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);
+        schedule.search_from = page.next.max(next_slot).unwrap_or_default();
+    }
+    true
+}
