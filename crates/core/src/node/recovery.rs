@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::available::coordinator::Operation;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::repair_damage::Repair;
-use crate::available::coordinator::{Meta, Operation};
 use crate::base::id::{GroupId, NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
 use crate::base::mutants::{Mutant, active};

@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::{Meta, Progress, validate};
+use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
 use crate::base::limits::GATHER_BYTES_MAX;
 use crate::base::map::FastMap;

@@ -3,7 +3,7 @@
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::site::Site;

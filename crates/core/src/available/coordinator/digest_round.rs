@@ -7,7 +7,7 @@
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::base::id::NodeId;
 use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED};

@@ -12,10 +12,10 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::available::coordinator::idempotence::is_idempotent;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::put::{self, may_be_stamped_by_fallback};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, drawback_of, is_merely_slow};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};

@@ -1,8 +1,9 @@
 //! Quorum reads: ask all replicas, answer once r have counted, then run read repair on the stale ones.
 
 use crate::available::coordinator::found::found;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::{Meta, Progress, validate};
+use crate::available::coordinator::validate;
 use crate::model::command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Failure, Outcome};

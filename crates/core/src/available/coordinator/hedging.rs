@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::base::id::NodeId;
 use crate::base::limits::HOLD_BACK_MS_MAX;
 use crate::base::time::Time;

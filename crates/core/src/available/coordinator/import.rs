@@ -9,11 +9,11 @@
 
 use std::sync::Arc;
 
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::merged::{Merged, Records};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{
     CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
     REQUEST_MARKS_MAX, STEP_RECORDS_MAX,

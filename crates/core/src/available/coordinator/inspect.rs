@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::base::id::NodeId;
 use crate::base::limits::FRAME_BYTES_MAX;
 use crate::model::causality::Record;

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::available::coordinator::digest_round::{Agreement, DigestRound};
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::{Meta, validate};
+use crate::available::coordinator::validate;
 use crate::base::features;
 use crate::base::id::PartitionId;
 use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::key_ranges::{KeyRanges, NO_CURSOR, RangeState};
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::list::weaker;
 use crate::available::coordinator::merged::Merged;
-use crate::available::coordinator::{Meta, Progress, validate};
+use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
 use crate::base::limits::{CURSOR_DROPPED_BITS, PAGE_BYTES_MAX, PAGE_ITEMS_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::time::{Hlc, Time, Wall};

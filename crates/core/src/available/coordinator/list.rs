@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::found::found;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::base::time::Hlc;
 use crate::model::bucket::Conflict;

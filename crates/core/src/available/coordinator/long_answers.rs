@@ -1,6 +1,6 @@
 //! Long read replies: before replicas may send more than the short limit, the read reserves memory for their replies.
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::base::limits::{BUDGET_WAIT_MS, BUDGET_WAIT_MS_MAX};
 use crate::base::time::Time;
 use crate::model::outcome::Cause;

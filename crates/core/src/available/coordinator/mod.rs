@@ -1,12 +1,11 @@
 //! Request coordination: the operations that a node runs for clients. Each is a state machine in one file that reads
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
-use crate::base::id::OpId;
-use crate::base::time::Time;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::model::command::Command;
 use crate::site::Site;
 use crate::site::event::Event;
-use crate::site::local::{Origin, RunsAt};
+use crate::site::local::RunsAt;
 
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
@@ -22,6 +21,7 @@ pub(crate) mod import;
 pub(crate) mod inspect;
 pub(crate) mod key_ranges;
 pub(crate) mod keys;
+pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod long_answers;
 pub(crate) mod merged;
@@ -34,26 +34,6 @@ pub(crate) mod ring_mismatch;
 pub(crate) mod update;
 pub(crate) mod validate;
 pub(crate) mod view;
-
-/// What every operation has.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Meta {
-    /// Its id, carried by every message about it.
-    pub id: OpId,
-    /// Who awaits its outcome.
-    pub origin: Origin,
-    /// When it gives up.
-    pub deadline: Time,
-}
-
-/// Whether an operation goes on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Progress {
-    /// It waits for more.
-    Continue,
-    /// It is over; its outcome, if anybody awaits one, was given.
-    Done,
-}
 
 /// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved
 /// around while they start.

@@ -10,10 +10,10 @@
 use std::sync::Arc;
 
 use crate::available::coordinator::idempotence::body_hash;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;
 use crate::base::id::NodeId;
 use crate::base::limits::RESTAMPS_MAX;

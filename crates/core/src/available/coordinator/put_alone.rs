@@ -1,7 +1,7 @@
 //! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its
 //! commit and nothing else. Its outcomes are the same as those of [`super::put`].
 
-use crate::available::coordinator::Progress;
+use crate::available::coordinator::lifecycle::Progress;
 use crate::available::coordinator::put::check;
 use crate::base::time::Hlc;
 use crate::model::bucket::{Bucket, Conflict};

@@ -2,8 +2,8 @@
 //! state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also
 //! held, so without its answer the record stays unknown and the repair is retried later.
 
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::read_round::ReadRound;
-use crate::available::coordinator::{Meta, Progress};
 use crate::model::key::RecordKey;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
 use crate::available::coordinator::busy_replicas::BusyReplicas;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::ring_mismatch::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};

@@ -3,7 +3,7 @@
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::base::id::NodeId;
 use crate::base::limits::RING_WAIT_MS;
 use crate::base::time::Time;

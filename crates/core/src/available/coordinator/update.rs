@@ -10,12 +10,12 @@ use bytes::Bytes;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::earlier::Earlier;
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
-use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;
 use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};

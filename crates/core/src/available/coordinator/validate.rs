@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::base::id::BucketId;
 use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::model::bucket::{Bucket, Conflict, Mode};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::available::coordinator::lifecycle::{Meta, Progress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{FIELDS_BYTES_MAX, GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::model::causality::Record;
 use crate::model::command::ViewKey;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
 use crate::available::coordinator::hedging::{HeldBack, hold_back};
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::long_answers::LongAnswers;
 use crate::available::coordinator::merged::{Merged, ReadPlaces, Records, holds};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
