@@ -1,0 +1,545 @@
+//! One group of a consistent bucket at this node: its clients' calls, and the node's member of it if it has one. The
+//! ring decides whether the node becomes a member. It remains one until the leader dismisses it.
+
+pub(super) mod index_entry;
+pub(super) mod member;
+mod quiescence;
+pub(super) mod replica_removal;
+pub(super) mod status_poll;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_txn::Job;
+
+use crate::base::id::{GroupId, NodeId, RequestId, Token};
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster;
+use crate::cluster::role::{Role, role_of};
+use crate::consistent::budget::Held;
+use crate::consistent::calls::{Calls, Leader, Request};
+use crate::consistent::group::index_entry::IndexEntry;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::group::replica_removal::Clearing;
+use crate::consistent::group::status_poll::{Census, holders};
+use crate::consistent::leader::service::Service;
+use crate::consistent::placement::{bucket_of, part_of};
+use crate::consistent::raft_log::Journal;
+use crate::consistent::sending::{publish, say};
+use crate::consistent::settings::Settings;
+use crate::model::outcome::Answered;
+use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
+use crate::protocol::consistent::{GroupMessage, Status};
+use crate::protocol::effect::Effect;
+use crate::raft::HEARTBEAT_MS;
+use crate::site::Site;
+
+/// How often a group with pending calls is checked, in milliseconds.
+const LOOK_MS: u64 = 50;
+/// How long a founding waits for all replicas, and after how long it is proposed again, in milliseconds.
+const FOUNDING_MS: u64 = 500;
+/// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it
+/// stale.
+const CREATION_MS: u64 = LOOK_MS;
+/// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
+const HOPELESS_MS: u64 = 3_000;
+
+#[derive(Debug)]
+pub(crate) struct BucketGroup {
+    pub id: GroupId,
+    pub calls: Calls,
+    pub census: Census,
+    pub member: Option<GroupMember>,
+    clearing: Option<Clearing>,
+    /// A command to propose to the cluster group.
+    pub proposal: Option<cluster::Command>,
+    propose_at: Time,
+    /// Jobs of its sweep, to be routed.
+    pub jobs: Vec<Job>,
+    /// A majority of the replicas, as answers name it.
+    majority: Answered,
+    /// Since when calls have found no leader.
+    leaderless_since: Time,
+    /// The memory that it held after the last event.
+    pub held: Held,
+    /// What the index of all groups knows of this one.
+    pub indexed: IndexEntry,
+    /// It is in the node's queue for the backlog budget.
+    pub is_starved: bool,
+    /// When it last had a call, or another reason not to be quiescent.
+    pub used_at: Time,
+    /// It was quiescent after the last event.
+    pub was_quiescent: bool,
+    pub look_at: Time,
+    /// When the next turn is to end.
+    pub due: Time,
+}
+
+impl BucketGroup {
+    /// Starts from the log on disk, if there is one.
+    pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
+        let member = log.and_then(|log| Journal::open(id, log, site)).map(GroupMember::new);
+        let mut group = Self {
+            id,
+            calls: Calls::new(if active(Mutant::CallerReused) {
+                site.id.0.into()
+            } else {
+                site.random.next_u64()
+            }),
+            census: Census::default(),
+            clearing: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
+                .then(|| Clearing::begin(id, site)),
+            member,
+            proposal: None,
+            jobs: Vec::new(),
+            propose_at: Time(0),
+            majority: Answered::default(),
+            leaderless_since: Time::NEVER,
+            held: Held::default(),
+            indexed: IndexEntry::ABSENT,
+            is_starved: false,
+            used_at: site.now.time,
+            was_quiescent: false,
+            look_at: site.now.time,
+            due: site.now.time,
+        };
+        group.follow_ring(site);
+        group
+    }
+
+    pub(crate) fn role(&self, site: &Site) -> Role {
+        part_of(self.id, site).map_or(Role::Nobody, |part| role_of(site.id, part))
+    }
+
+    fn is_to_hold(&self, site: &Site) -> bool {
+        !matches!(self.role(site), Role::Former | Role::Nobody)
+    }
+
+    /// Becomes a member, or stops being one, as ring and group descriptor say.
+    pub(crate) fn follow_ring(&mut self, site: &mut Site) {
+        self.resume(site);
+        self.look_at = site.now.time;
+        let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
+        // Calls to a bucket that is created on first use wait for its creation.
+        let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
+            self.calls.end_all(site);
+            return self.clear_out(site);
+        };
+        (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
+        if active(Mutant::RepeatRerouted)
+            && let Some(group) = site.routing.ring().cluster().slot_group(self.id)
+        {
+            self.calls.redirect_all(group.slots);
+        }
+        let descriptor = site.routing.ring().cluster().descriptor(self.id).cloned();
+        if let Some(descriptor) = descriptor {
+            let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());
+            match self.member.take_if(|member| member.journal.era < descriptor.era) {
+                Some(member) if is_named(&member) => {
+                    let mut journal = member.journal;
+                    journal.found(descriptor.era, descriptor.voters, site);
+                    self.member = Some(GroupMember::new(journal));
+                }
+                Some(_) => self.clearing = Some(Clearing::begin(self.id, site)),
+                None => self.take_member_id(descriptor.era, site),
+            }
+        }
+        let is_empty =
+            |member: &GroupMember| member.journal.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
+        if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
+            self.clear_out(site);
+        }
+    }
+
+    fn take_member_id(&mut self, era: u64, site: &mut Site) {
+        if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
+            self.member = Some(GroupMember::new(Journal::create(self.id, era, site)));
+        }
+    }
+
+    fn clear_out(&mut self, site: &mut Site) {
+        if self.member.take().is_some() {
+            self.clearing = Some(Clearing::begin(self.id, site));
+        }
+    }
+
+    /// True if this node has nothing of the bucket on its disk.
+    pub(crate) fn is_clear(&self) -> bool {
+        self.member.is_none() && self.clearing.is_none()
+    }
+
+    /// About how many records this node has yet to get, or to clear out.
+    pub(crate) fn records_left(&self) -> u64 {
+        match (&self.member, &self.clearing) {
+            (Some(member), _) => member.transfer.records_left(&member.journal),
+            (None, clearing) => clearing.as_ref().map_or(0, Clearing::records_left),
+        }
+    }
+
+    /// The leader, if this node knows one and can reach it.
+    pub(crate) fn leader(&self, site: &Site) -> Option<Leader> {
+        let journal = self.member.as_ref().map(|member| &member.journal);
+        let known = journal.map_or((0, 0), |journal| (journal.era, journal.raft.term()));
+        let followed = journal
+            .and_then(|journal| journal.raft.leader())
+            .map(|member_id| (known.0, known.1, member_id.node));
+        // A voter hears its leader itself.
+        let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.member_id()));
+        let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Replica;
+        let told = self
+            .census
+            .leader(site.id)
+            .filter(|told| Some(*told) > followed)
+            .filter(is_news);
+        told.or(followed).filter(|leader| site.is_reachable(leader.2))
+    }
+
+    pub(crate) fn service(&mut self) -> Option<&mut Service> {
+        self.member.as_mut()?.service.as_mut()
+    }
+
+    fn serves_stale_reads(&self, now: Time) -> bool {
+        self.member
+            .as_ref()
+            .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
+    }
+
+    pub(crate) fn call(&mut self, request: Request, site: &mut Site) {
+        let serves_stale = request.is_stale && self.serves_stale_reads(site.now.time);
+        self.calls.begin(request, serves_stale, site);
+    }
+
+    /// Does what follows from the last event.
+    pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        let now = site.now.time;
+        self.resume_if_used(site);
+        if site.out_of_service {
+            // The member could not make its promises durable. To the others it is down until it is restarted.
+            (self.member, self.clearing) = (None, None);
+        }
+        match &mut self.member {
+            Some(GroupMember {
+                stale_reader, journal, ..
+            }) => {
+                stale_reader.run(&mut self.calls, journal, &settings.languages, self.majority.n, site);
+            }
+            None => self.calls.send_local_to_leader(),
+        }
+        let leader = self.leader(site);
+        if let Some(member) = &mut self.member {
+            member.go_on(settings, storage, site);
+        }
+        self.send_answers(site);
+        self.look_if_resumed(now);
+        if leader.is_some() {
+            self.leaderless_since = Time::NEVER;
+        } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
+            (self.leaderless_since, self.look_at) = (now, now);
+        }
+        if self.calls.len() > 0 {
+            self.look_at = self.look_at.min(now.plus_ms(LOOK_MS));
+        }
+        let can_send = leader.filter(|leader| leader.2 != site.id || self.service().is_some());
+        self.due = match &self.member {
+            _ if can_send.is_some_and(|leader| self.calls.has_asks(leader)) => now,
+            Some(member) => member.due(settings, now).min(self.look_at),
+            None => self.look_at,
+        };
+    }
+
+    /// Gives the calls of the turn to the leader. Jobs that run together share their misses of the processor's cache.
+    pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
+        if site.now.time >= self.look_at {
+            self.look(site);
+        }
+        let leader = self.leader(site);
+        if let Some(leader) = leader.filter(|leader| leader.2 != site.id) {
+            self.send_asks(leader, site);
+        }
+        if let Some(GroupMember {
+            service: Some(service),
+            journal,
+            ..
+        }) = &mut self.member
+        {
+            service.renew_steps();
+            if let Some(leader) = leader.filter(|leader| leader.2 == site.id) {
+                let take = |ask| service.take(site.id, ask, &journal.share, site);
+                self.calls.take_asks(leader, site.now.time, take);
+            }
+        }
+    }
+
+    /// Ends the node's turn: sends what was batched, and acts on timers.
+    pub(crate) fn end_turn(&mut self, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            // First, so that the commit which the next entry's head announces is left for the next tick.
+            member.journal.apply_announced(site);
+            if let Some(service) = &mut member.service {
+                service.end_turn(&mut member.journal, site);
+            }
+            member.journal.go_on(site);
+            member.stale_reader.end_turn();
+        }
+    }
+
+    fn send_asks(&mut self, leader: Leader, site: &mut Site) {
+        let (mut asks, mut bytes) = (Vec::new(), 0);
+        self.calls.take_asks(leader, site.now.time, |ask| {
+            bytes += ask.job.as_bytes().len() as u64;
+            asks.push(ask);
+            if bytes >= RAFT_APPEND_BYTES_MAX {
+                say(
+                    &[leader.2],
+                    self.id,
+                    GroupMessage::Calls(std::mem::take(&mut asks)),
+                    site,
+                );
+                bytes = 0;
+            }
+        });
+        if !asks.is_empty() {
+            say(&[leader.2], self.id, GroupMessage::Calls(asks), site);
+        }
+    }
+
+    fn send_answers(&mut self, site: &mut Site) {
+        let Some(GroupMember {
+            service: Some(service),
+            journal,
+            ..
+        }) = &mut self.member
+        else {
+            return;
+        };
+        while let Some(round) = service.take_round(journal) {
+            self.jobs.extend(round.jobs);
+            for (channel, message) in round.published {
+                publish(channel.clone(), message.clone(), site);
+                site.out.push(Effect::Published { channel, message });
+            }
+            let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+            for (node, call, answer) in round.answers {
+                by_node.entry(node).or_default().push((call, answer));
+            }
+            let own = by_node.remove(&site.id).unwrap_or_default();
+            for (node, answers) in by_node {
+                say(&[node], self.id, GroupMessage::Answers(answers), site);
+            }
+            // Last, so that the other nodes write to their clients meanwhile.
+            for (call, answer) in own {
+                self.calls.on_answer(call, answer, self.majority, site);
+            }
+        }
+    }
+
+    fn look(&mut self, site: &mut Site) {
+        if self.look_quiescently(site) {
+            return;
+        }
+        let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
+        if needs_leader && now >= self.propose_at {
+            self.propose_creation(site);
+        }
+        let replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
+        let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
+        let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
+        if self.serves_stale_reads(now) {
+            self.calls.take_back_stale();
+        }
+        let is_late = self.calls.look(
+            Answered {
+                answered,
+                ..self.majority
+            },
+            is_hopeless,
+            site,
+        );
+        let is_leaving = self.member.is_some() && !self.is_to_hold(site);
+        if is_late || is_leaving || needs_leader {
+            self.ask_around(site);
+        }
+        if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_member()) {
+            member.look(site);
+        }
+        self.look_at = if self.is_clear() {
+            Time::NEVER
+        } else {
+            now.next_multiple_of_ms(HEARTBEAT_MS)
+        };
+        self.go_on_clearing(site);
+    }
+
+    fn go_on_clearing(&mut self, site: &mut Site) {
+        let is_urgent = self.clearing.is_some() && self.is_clearing_urgent(site);
+        if let Some(clearing) = &mut self.clearing {
+            self.look_at = self.look_at.min(clearing.go_on(is_urgent, site));
+        }
+    }
+
+    /// True if space is short, or the group may need this node, which can't be a member again before it is clear.
+    fn is_clearing_urgent(&self, site: &Site) -> bool {
+        let mut replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
+        site.health.space != DiskSpace::Enough
+            || self.is_to_hold(site)
+            || replicas.any(|replica| !site.is_reachable(*replica))
+    }
+
+    /// Does nothing unless the bucket is unused.
+    fn propose_creation(&mut self, site: &Site) {
+        if let Some(command) = site.routing.ring().cluster().to_create_unused(bucket_of(self.id)) {
+            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
+        }
+    }
+
+    /// Requests the status of every node that may have a log.
+    pub(crate) fn ask_around(&mut self, site: &mut Site) {
+        let Some(part) = part_of(self.id, site) else { return };
+        let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
+        nodes.retain(|node| site.peers.is_up(*node));
+        say(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
+        let own = self.status(site.id, is_needed, site);
+        self.on_status(site.id, own, site);
+    }
+
+    fn status(&mut self, asker: NodeId, is_needed: bool, site: &mut Site) -> Status {
+        if is_needed {
+            self.take_member_id(0, site);
+            self.resume(site);
+        }
+        let member = self.member.as_ref();
+        member.map(|member| member.status(asker, site)).unwrap_or_default()
+    }
+
+    fn on_status(&mut self, from: NodeId, status: Status, site: &mut Site) {
+        let now = site.now.time;
+        if let Some(member) = &mut self.member {
+            member.on_status(&status, site);
+            let epoch = part_of(self.id, site).map_or(0, |part| part.epoch);
+            if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
+                self.clear_out(site);
+            }
+        }
+        self.census.note(from, status, now);
+        let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
+        if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
+            let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
+            self.proposal = self.census.founding(self.id, is_late, site);
+            if self.proposal.is_some() {
+                self.propose_at = now.plus_ms(FOUNDING_MS);
+            }
+        }
+    }
+
+    pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
+        match (message, &mut self.member) {
+            (
+                GroupMessage::Calls(asks),
+                Some(GroupMember {
+                    service: Some(service),
+                    journal,
+                    ..
+                }),
+            ) => {
+                asks.into_iter()
+                    .for_each(|ask| service.take(from, ask, &journal.share, site));
+            }
+            (
+                GroupMessage::Cancel(call),
+                Some(GroupMember {
+                    service: Some(service), ..
+                }),
+            ) => service.cancel(call),
+            (GroupMessage::Answers(answers), _) => {
+                for (call, answer) in answers {
+                    self.calls.on_answer(call, answer, self.majority, site);
+                }
+            }
+            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
+                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
+                say(&[from], self.id, GroupMessage::Status(status), site);
+            }
+            (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
+                self.on_status(from, status, site)
+            }
+            (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
+            (GroupMessage::Pull(pull), Some(member)) => {
+                member.transfer.on_pull(from, pull, Bytes::new(), &member.journal, site)
+            }
+            (GroupMessage::Compare(pull, digests), Some(member)) => {
+                member.transfer.on_pull(from, pull, digests, &member.journal, site)
+            }
+            (GroupMessage::Pulled(nonce, page), Some(member)) => {
+                member.transfer.on_pulled(nonce, page, &[], &mut member.journal, site)
+            }
+            (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
+                member
+                    .transfer
+                    .on_pulled(nonce, Some(page), &bits, &mut member.journal, site)
+            }
+            (
+                GroupMessage::Cancel(_)
+                | GroupMessage::Status(_)
+                | GroupMessage::Raft(..)
+                | GroupMessage::Pull(_)
+                | GroupMessage::Pulled(..)
+                | GroupMessage::Compare(..)
+                | GroupMessage::Compared(..),
+                _,
+            ) => {}
+        }
+    }
+
+    /// Transfers leadership to `node` for balance.
+    pub(crate) fn pass_to(&mut self, node: NodeId, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            member.handover.pass_to(node, &mut member.journal, site);
+        }
+    }
+
+    /// The client of a blocking request has gone.
+    pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        match (self.calls.abandon(request, site), self.service()) {
+            (Some((node, call)), _) if node != site.id => say(&[node], self.id, GroupMessage::Cancel(call), site),
+            (Some((_, call)), Some(service)) => service.cancel(call),
+            (Some(_) | None, _) => {}
+        }
+    }
+
+    /// The connection to a node broke.
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.resume(site);
+        self.calls.on_broken(node);
+        self.census.forget(node);
+        if let Some(member) = &mut self.member {
+            member.journal.raft.on_broken(site.now.time, node);
+        }
+        if let Some(service) = self.service() {
+            service.queue.drop_calls_of(|from| from == node);
+            if !active(Mutant::LocksOutlastConnection) {
+                service.is_sweep_due |= service.database.on_node_lost(node.0);
+            }
+        }
+    }
+
+    /// Handles a reply of the store, or returns it if the request was not made here.
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        if let Some(member) = &mut self.member {
+            return member.on_stored(token, reply, site);
+        }
+        let Some(clearing) = self.clearing.as_mut().filter(|clearing| clearing.token == Some(token)) else {
+            return Some(reply);
+        };
+        let is_done = reply == StoreReply::Done;
+        if clearing.on_stored(reply, site) {
+            self.clearing = None;
+            self.follow_ring(site);
+        } else if is_done {
+            self.go_on_clearing(site);
+        }
+        None
+    }
+}

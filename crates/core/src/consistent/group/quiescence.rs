@@ -1,0 +1,118 @@
+//! Decides when a group of a split bucket is quiescent: a node may have thousands, and most have nothing to do.
+//!
+//! The leader of an idle group sends `Quiesce` in place of a heartbeat. Whatever then involves Raft at any member
+//! resumes them all, and so do a call, a new ring, and a change in the node's health or in the peers that it reaches.
+//! The leader's expiry sweep goes on meanwhile.
+
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::cluster::role::Role;
+use crate::consistent::group::BucketGroup;
+use crate::consistent::raft_log::QUIESCENT_NOTE_TIME_MS;
+use crate::consistent::sending::say;
+use crate::protocol::consistent::GroupMessage;
+use crate::raft::{HEARTBEAT_MS, Position};
+use crate::site::Site;
+
+/// A group is idle after so many milliseconds without a call.
+const IDLE_MS: u64 = 2_000;
+/// The leader of a quiescent group sweeps this often, in milliseconds.
+const SWEEP_MS: u64 = 1_000;
+/// A member resumes by itself after so many milliseconds. By then its leader should have noted the time.
+const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
+
+impl BucketGroup {
+    fn is_quiescent(&self) -> bool {
+        (self.member.as_ref()).is_some_and(|member| member.journal.raft.is_quiescent())
+    }
+
+    /// Keeps the group awake for a while, so that it acts on whatever has happened.
+    pub(crate) fn resume(&mut self, site: &mut Site) {
+        self.used_at = site.now.time;
+        if let Some(member) = &mut self.member {
+            member.journal.resume(site);
+        }
+    }
+
+    /// To be called before the work that follows from an event, which may end a call.
+    pub(crate) fn resume_if_used(&mut self, site: &mut Site) {
+        let has_calls = self.calls.len() > 0 || self.service().is_some_and(|service| service.queue.has_calls());
+        // Followers must miss the heartbeats of a leader whose store has failed.
+        if has_calls || site.out_of_service {
+            self.resume(site);
+        }
+    }
+
+    /// To be called after that work: a group that has resumed is looked at with each heartbeat again.
+    pub(crate) fn look_if_resumed(&mut self, now: Time) {
+        if self.was_quiescent && !self.is_quiescent() {
+            (self.was_quiescent, self.look_at) = (false, self.look_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
+        }
+    }
+
+    fn may_quiesce(&self, site: &Site) -> bool {
+        let (now, Some(member)) = (site.now.time, &self.member) else {
+            return false;
+        };
+        let (journal, cluster) = (&member.journal, site.routing.ring().cluster());
+        now >= self.used_at.plus_ms(IDLE_MS)
+            && journal.raft.is_at_rest()
+            && journal.stored() == journal.raft.committed()
+            && cluster.slot_group(self.id).is_some_and(|group| group.is_serving)
+            && self.role(site) == Role::Replica
+            && (journal.raft.voters().iter()).all(|voter| site.is_reachable(voter.node))
+    }
+
+    fn quiesce(&mut self, now: Time) {
+        if let Some(member) = &mut self.member {
+            member.journal.raft.quiesce(now.plus_ms(QUIESCENT_MS_MAX));
+            (self.was_quiescent, self.look_at) = (true, Time::NEVER);
+        }
+    }
+
+    /// Takes the place of a look while the group is quiescent, or if it becomes so now; false otherwise.
+    pub(crate) fn look_quiescently(&mut self, site: &mut Site) -> bool {
+        if !self.is_quiescent() && !self.quiesce_as_leader(site) {
+            return false;
+        }
+        self.look_at = self.service().map_or(Time::NEVER, |service| {
+            service.is_sweep_due = true;
+            site.now.time.next_multiple_of_ms(SWEEP_MS)
+        });
+        true
+    }
+
+    fn quiesce_as_leader(&mut self, site: &mut Site) -> bool {
+        let Some(member) = &self.member else { return false };
+        let (journal, now) = (&member.journal, site.now.time);
+        let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
+        // Members report their fitness with their answers to heartbeats.
+        let has_heard_all = now >= journal.resumed_at.plus_ms(2 * HEARTBEAT_MS) && !member.handover.is_in_doubt();
+        if !(has_no_locks && has_heard_all && journal.is_fit && self.may_quiesce(site)) {
+            return false;
+        }
+        let others = journal.raft.voters().iter().map(|voter| voter.node);
+        let others = Vec::from_iter(others.filter(|node| *node != site.id));
+        say(
+            &others,
+            self.id,
+            GroupMessage::Quiesce(journal.era, journal.raft.last()),
+            site,
+        );
+        self.quiesce(now);
+        true
+    }
+
+    /// The leader is quiescent with this last entry. A follower that is not idle answers, which resumes the leader.
+    pub(crate) fn on_quiesce(&mut self, from: NodeId, era: u64, last: Position, site: &mut Site) {
+        let may_quiesce = self.may_quiesce(site);
+        let Some(member) = &mut self.member else { return };
+        let journal = &mut member.journal;
+        let is_of_leader = journal.raft.leader().is_some_and(|leader| leader.node == from);
+        if may_quiesce && is_of_leader && (journal.era, journal.raft.last()) == (era, last) {
+            self.quiesce(site.now.time);
+        } else if journal.is_member() {
+            journal.act(site, |raft, _, out| raft.acknowledge(out));
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Replica removal: deletes this node's replica of a consistent bucket, first the log and then the records. A marker
+//! head that no journal can open stays on disk until the last record is gone, so the removal resumes after a restart.
+//! It goes at the pace of transfers.
+
+use bytes::Bytes;
+use torc_txn::Progress;
+
+use crate::base::id::{GroupId, Token};
+use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::placement::bucket_of;
+use crate::consistent::records;
+use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
+use crate::site::Site;
+use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
+
+/// The log's head during the removal.
+pub(crate) const CLEARING: &[u8] = &[0];
+
+#[derive(Debug)]
+pub(crate) struct Clearing {
+    group: GroupId,
+    /// The pending store request; `None` after it has failed.
+    pub token: Option<Token>,
+    /// The records from this name on are left.
+    next: Option<Bytes>,
+    is_ending: bool,
+    page_began_at: Time,
+    /// When the last page is paid for.
+    due: Time,
+    progress: Progress,
+}
+
+impl Clearing {
+    pub(crate) fn begin(group: GroupId, site: &mut Site) -> Self {
+        Self {
+            group,
+            token: Some(drop_log(group, CLEARING, site)),
+            next: Some(records::bounds(bucket_of(group)).0),
+            is_ending: false,
+            page_began_at: site.now.time,
+            due: site.now.time,
+            progress: Progress::default(),
+        }
+    }
+
+    /// An estimate.
+    pub(crate) fn records_left(&self) -> u64 {
+        self.next.as_ref().map_or(0, |_| self.progress.records_left().max(1))
+    }
+
+    /// Takes the next step, unless one is under way. If it rests instead, returns until when.
+    pub(crate) fn go_on(&mut self, is_urgent: bool, site: &mut Site) -> Time {
+        if self.token.is_some() {
+            return Time::NEVER;
+        } else if site.now.time < self.due && !is_urgent {
+            return self.due;
+        }
+        (self.is_ending, self.page_began_at) = (self.next.is_none(), site.now.time);
+        let rate = if is_urgent {
+            BUDGET_MAX
+        } else {
+            site.background.transfers.share()
+        };
+        let (records_max, _) = page_at(rate, STEP_RECORDS_MAX, PULL_BYTES_MAX);
+        self.token = Some(match self.next.clone() {
+            Some(next) => records::scan(
+                bucket_of(self.group),
+                (next, records::bounds(bucket_of(self.group)).1),
+                records_max,
+                site,
+            ),
+            None => drop_log(self.group, &[], site),
+        });
+        Time::NEVER
+    }
+
+    /// The store has answered; true if nothing is left.
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
+        self.token = None;
+        if reply == StoreReply::Done {
+            return self.is_ending;
+        } else if let Some(page) = records::page_in(reply, site) {
+            self.charge(&page, site);
+            let keys = page.records.into_iter().map(|record| record.0).chain(page.damaged);
+            self.token = Some(records::commit(keys.map(|key| (key, None)), true, site));
+            self.next = page.next;
+        }
+        false
+    }
+
+    /// All groups share the rate. An operator's ceiling is for copying alone.
+    fn charge(&mut self, page: &ScanPage, site: &mut Site) {
+        let mut weight = 0;
+        for (key, record) in &page.records {
+            self.progress.pass(&records::name_of(key), &records::value_of(record));
+            weight += record.weight() as u64;
+        }
+        let pause_us = microseconds_at(site.background.transfers.share(), weight / REMOVAL_PARTS);
+        // A page that has not waited for its turn leaves no debt.
+        if self.page_began_at >= self.due && !active(Mutant::ClearingUnpaced) {
+            self.due = Time(site.clearing_paid_until.max(self.page_began_at).0 + pause_us);
+            site.clearing_paid_until = self.due;
+        }
+    }
+}
+
+fn drop_log(group: GroupId, head: &'static [u8], site: &mut Site) -> Token {
+    site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
+        group,
+        head: Bytes::from_static(head),
+        ..LogChange::default()
+    })))
+}

@@ -1,0 +1,78 @@
+//! What the state machine is told of the node and the cluster: its language, and the circumstances of each job.
+
+use torc_txn::slots::SlotRange;
+use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
+
+use crate::base::features;
+use crate::base::id::BucketId;
+use crate::base::mutants::{Mutant, active};
+use crate::consistent::raft_log::Journal;
+use crate::model::bucket::{POOL_ID, language_of};
+use crate::model::storage::DiskSpace;
+use crate::site::Site;
+use crate::site::background::page_at;
+
+/// It knows only the language of its bucket: any other would misread the records.
+pub(crate) fn database_of(journal: &Journal, languages: &Languages, site: &Site) -> Database {
+    let bucket = site.routing.ring().cluster().bucket_of(journal.group);
+    Database::new(languages.only(language_of(bucket.unwrap_or(journal.bucket()))))
+}
+
+/// The circumstances of a job that begins now in a group; `None` if the bucket is gone.
+pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
+    let cluster = site.routing.ring().cluster();
+    let (revision_min, limits) = (
+        cluster.descriptor(journal.group)?.revision_min(),
+        journal.share.budget.job_limits(cluster),
+    );
+    let mapped = cluster.slot_group(journal.group).copied();
+    let mut moment = moment_in(mapped.map_or(journal.bucket(), |group| group.bucket), limits, site)?;
+    moment.revision_min = revision_min;
+    moment.time_ms = if active(Mutant::ByCalendar) {
+        site.now.wall.0
+    } else {
+        journal.time_ms(site.now.time)
+    };
+    if let Some((split, group)) = moment.split.as_mut().zip(mapped.filter(|group| group.is_serving)) {
+        split.slots = group.slots;
+    }
+    Some(moment)
+}
+
+/// Those that all groups of a bucket share.
+#[inline]
+pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
+    let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());
+    let databases = if site.catalog.events() == 0 {
+        0
+    } else {
+        site.catalog.databases_of(bucket)
+    };
+    Some(Moment {
+        size: bucket.size,
+        events: if databases == 0 { 0 } else { site.catalog.events() },
+        databases,
+        time_ms: 0,
+        wall_ms: site.agreed_wall().0,
+        is_wall_unsound: !site.is_clock_sound(),
+        seed: site.random.next_u64(),
+        revision_min: 0,
+        value_bytes_max: bucket.value_bytes_max,
+        limits,
+        default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
+        is_full: site.health.space != DiskSpace::Enough,
+        majority_has_room: true,
+        has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
+        lacks_feed: !cluster.has_feature(features::FEED),
+        has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
+        may_wait: false,
+        asker: Asker::default(),
+        keeps_expired: false,
+        background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
+        may_split: bucket.id == POOL_ID,
+        split: (bucket.groups > 0).then(|| Split {
+            salt: cluster.salt_of(bucket.id),
+            slots: SlotRange::default(),
+        }),
+    })
+}

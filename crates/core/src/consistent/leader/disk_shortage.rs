@@ -1,0 +1,34 @@
+//! Decides when a group is short of disk space. Its leader then drops the change feed and the tables' streams, at all
+//! replicas and for good. So one full disk is no reason: the leader hands over, and the others go on without it.
+
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::raft_log::Journal;
+use crate::site::Site;
+
+/// A shortage counts once it has lasted this many milliseconds: time for a leader to hand over to a member with room,
+/// and for gossip to tell of a disk that has room again.
+const LASTING_MS: u64 = 2_000;
+
+/// What a leader knows of its group's disks.
+#[derive(Debug, Default)]
+pub(crate) struct Shortage {
+    /// Since when its own disk is full, and so many others that no majority has room.
+    since: Option<Time>,
+}
+
+impl Shortage {
+    /// Runs a few times a second. A voter that is out of reach may have room, and one that is fit to lead has.
+    pub(crate) fn look(&mut self, journal: &Journal, is_fit: impl Fn(NodeId) -> bool, site: &Site) {
+        let is_full = |node: NodeId| site.has_full_disk(node) && site.is_reachable(node) && !is_fit(node);
+        let voters = journal.raft.voters();
+        let with_room = voters.iter().filter(|voter| !is_full(voter.node)).count();
+        let is_short = is_full(site.id) && with_room <= voters.len() / 2;
+        self.since = is_short.then(|| self.since.unwrap_or(site.now.time));
+    }
+
+    pub(crate) fn has_lasted(&self, now: Time) -> bool {
+        self.since.is_some_and(|since| since.plus_ms(LASTING_MS) <= now) || active(Mutant::OneFullDiskDropsFeed)
+    }
+}

@@ -1,0 +1,7 @@
+//! What only the leader of a group does: it queues jobs, runs them, proposes their writes, and hands its role over.
+
+pub(super) mod disk_shortage;
+pub(super) mod leadership_transfer;
+mod overlay;
+mod queue;
+pub(super) mod service;

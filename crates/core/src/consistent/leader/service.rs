@@ -1,0 +1,566 @@
+//! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A
+//! service lives for one term.
+//!
+//! Jobs run one at a time on the latest records, committed or not. The writes of one turn's jobs become one entry, and
+//! their answers are sent when it is committed. If they wrote nothing, the answers wait until all earlier entries are
+//! committed and a majority has acknowledged a new heartbeat, as in ReadIndex. Either way a majority followed this
+//! leader after the jobs had run.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use torc_txn::groups::GROUP_LANGUAGE;
+use torc_txn::{CallId, Database, Done, Ending, Error, Given, Job, Moment, Range, Step};
+
+use crate::base::id::{BucketId, NodeId, Token};
+use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::budget::{Held, Share};
+use crate::consistent::job_context::moment;
+use crate::consistent::leader::disk_shortage::Shortage;
+use crate::consistent::leader::overlay::Overlay;
+use crate::consistent::leader::queue::{Queue, Task};
+use crate::consistent::raft_log::Journal;
+use crate::consistent::reads::read_index::ReadIndex;
+use crate::consistent::records;
+use crate::consistent::settings::TURN_STEPS;
+use crate::model::key::RecordKey;
+use crate::model::storage::{AtHand, StoreError, StoreReply};
+use crate::protocol::consistent::{Answer, CallRequest};
+use crate::protocol::effect::Notice;
+use crate::site::Site;
+
+/// The most rounds in flight. Meanwhile the next one is batched.
+const ROUNDS_MAX: usize = 2;
+/// While a job waits for the disk, so many of its later records are loaded, and the first ones of so many later jobs.
+const LOOK_AHEAD: usize = 64;
+/// Balancing does not restart a job at another leader once it has run for this many milliseconds.
+const LONG_JOB_MS: u64 = 100;
+/// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
+const LONG_LOG_GAP_MS: u64 = 10;
+/// What writers owe the sweep begins no piece once it has held up the next job for so many milliseconds.
+const OWED_MS_MAX: u64 = 20;
+
+/// Answers that leave together.
+#[derive(Debug, Default)]
+pub(crate) struct Round {
+    pub answers: Vec<(NodeId, CallId, Answer)>,
+    pub published: Vec<(Bytes, Bytes)>,
+    /// See [`Done::jobs`].
+    pub jobs: Vec<Job>,
+    bytes: usize,
+    /// They wait for this entry to be committed.
+    index: u64,
+    /// And for this heartbeat to be confirmed.
+    heartbeat: u64,
+    /// See [`Running::may_end_wide_lock`].
+    may_end_wide_lock: bool,
+}
+
+impl Round {
+    fn is_over(&self, journal: &Journal, read_index: &ReadIndex) -> bool {
+        self.index <= journal.raft.committed() && read_index.is_confirmed(self.heartbeat)
+    }
+}
+
+/// The job that runs.
+#[derive(Debug)]
+struct Running {
+    /// `None` for the expiry sweep.
+    task: Option<Task>,
+    deadline: Time,
+    state: State,
+    /// The records that it will probably read, as far as they were not asked for.
+    ahead: Vec<RecordKey>,
+    /// The store was told of them.
+    has_told: bool,
+    /// The job may prepare or end a wide lock, for which a transfer of leadership waits.
+    may_end_wide_lock: bool,
+}
+
+#[derive(Debug)]
+enum State {
+    Ready(Given),
+    Getting(Token, RecordKey),
+    Scanning(Token, Range),
+}
+
+#[derive(Debug)]
+pub(crate) struct Service {
+    pub term: u64,
+    pub queue: Queue,
+    pub read_index: ReadIndex,
+    /// It is time to look for expired keys and the like.
+    pub is_sweep_due: bool,
+    /// Entries proposed.
+    pub proposals: u64,
+    /// The nodes whose calls it has taken.
+    pub askers: BTreeSet<NodeId>,
+    pub shortage: Shortage,
+    /// In a split bucket: the first entry of this term up to which the log is known to give the group its slots.
+    pub filled_at: Option<u64>,
+    bucket: BucketId,
+    /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
+    first: u64,
+    pub database: Database,
+    overlay: Overlay,
+    running: Option<Running>,
+    steps_left: usize,
+    has_swept: bool,
+    /// See [`OWED_MS_MAX`].
+    owed_until: Time,
+    /// The last arrival whose first record was loaded into the store's cache.
+    looked_ahead: u64,
+    /// The same for the processor's cache.
+    prefetched: u64,
+    gathering: Round,
+    /// Answers that wait for nothing.
+    provisional: Round,
+    rounds: VecDeque<Round>,
+    /// The next entry waits until then.
+    next_entry_at: Time,
+}
+
+impl Service {
+    pub(crate) fn new(database: Database, journal: &Journal) -> Self {
+        Self {
+            term: journal.raft.term(),
+            queue: Queue::default(),
+            read_index: ReadIndex::default(),
+            is_sweep_due: true,
+            proposals: 0,
+            askers: BTreeSet::new(),
+            shortage: Shortage::default(),
+            filled_at: None,
+            bucket: journal.bucket(),
+            first: journal.raft.last().index,
+            database,
+            overlay: Overlay::default(),
+            running: None,
+            steps_left: TURN_STEPS,
+            has_swept: false,
+            owed_until: Time::NEVER,
+            looked_ahead: 0,
+            prefetched: 0,
+            gathering: Round::default(),
+            provisional: Round::default(),
+            rounds: VecDeque::new(),
+            next_entry_at: Time(0),
+        }
+    }
+
+    /// A call arrives. Another node's job is dropped if the group's language can't read it.
+    pub(crate) fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
+        if from != site.id {
+            let Some(job) = self.database.languages().check(ask.job) else {
+                return;
+            };
+            ask.job = job;
+        }
+        self.askers.insert(from);
+        self.queue.push(from, ask, share, site);
+    }
+
+    /// The client of a blocking call has gone.
+    pub(crate) fn cancel(&mut self, call: CallId) {
+        self.queue.close(call);
+        self.is_sweep_due |= self.database.on_cancelled(call);
+    }
+
+    /// What it holds in memory beside the log. The job that runs stands for what it will write.
+    pub(crate) fn held(&self) -> Held {
+        let task = self.running.as_ref().and_then(|running| running.task.as_ref());
+        let job_bytes = task.map_or(0, |task| task.job.as_bytes().len());
+        Held {
+            undecided: (self.overlay.open_bytes() + job_bytes) as u64,
+            ..self.queue.held()
+        }
+    }
+
+    /// What its writes hold until they are in the records.
+    fn backlog_bytes(&self, journal: &Journal) -> u64 {
+        let held = self.held().plus(journal.held());
+        held.unstored + held.undecided
+    }
+
+    fn may_write(&self, journal: &Journal) -> bool {
+        let is_admitted = journal.share.for_writes().admits(self.backlog_bytes(journal));
+        (is_admitted && !journal.share.is_overlong(journal.raft.unloaded_bytes()))
+            || active(Mutant::IgnoresBackpressure)
+    }
+
+    /// True if its jobs wait because of what other groups hold.
+    pub(crate) fn is_starved(&self, journal: &Journal) -> bool {
+        let (budget, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
+        self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
+    }
+
+    /// True if the job that runs has done so for a while.
+    pub(crate) fn is_in_long_job(&self, now: Time) -> bool {
+        let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
+        self.running.as_ref().is_some_and(is_long)
+    }
+
+    /// True if a transfer of leadership would abort a transaction with a wide lock. That holds beyond the job that
+    /// prepares or ends the lock, until its round is over: a leader that hands over begins no further round.
+    pub(crate) fn has_wide_transaction(&self, journal: &Journal) -> bool {
+        let is_awaited = |round: &Round| round.may_end_wide_lock && !round.is_over(journal, &self.read_index);
+        self.database.holds_wide_lock()
+            || self.running.as_ref().is_some_and(|running| running.may_end_wide_lock)
+            || self.gathering.may_end_wide_lock
+            || self.rounds.iter().any(is_awaited)
+    }
+
+    /// Runs jobs until one must wait for the store, or the turn's work is done.
+    pub(crate) fn run(&mut self, journal: &mut Journal, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        if journal.applied() < self.first || !self.may_write(journal) {
+            journal.apply_now(site);
+        }
+        while self.steps_left > 0 {
+            if self.running.is_none() {
+                self.running = self.begin(journal, site);
+            }
+            if let Some(storage) = &storage {
+                self.prefetch(&**storage);
+            }
+            if !self.step(&journal.share, storage.as_deref_mut(), site) {
+                return;
+            }
+        }
+    }
+
+    /// Tells the store, once for each job, of the records that it and the next jobs will probably read.
+    fn prefetch(&mut self, storage: &dyn AtHand) {
+        let Some(running) = self.running.as_mut().filter(|running| !running.has_told) else {
+            return;
+        };
+        running.has_told = true;
+        if !running.ahead.is_empty() {
+            storage.look_ahead(&running.ahead);
+        }
+        if self
+            .queue
+            .upcoming()
+            .next()
+            .is_some_and(|next| next.0 > self.prefetched)
+        {
+            let keys;
+            (keys, self.prefetched) = self.first_keys_after(self.prefetched);
+            storage.look_ahead(&keys);
+        }
+    }
+
+    /// The first records of the next jobs that have arrived after one, and the last arrival among them.
+    fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
+        let (mut keys, mut last) = (Vec::new(), before);
+        for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
+            keys.extend(job.first_key().map(|key| self.key_of_head(&key)));
+            last = arrival;
+        }
+        (keys, last)
+    }
+
+    /// One step of the job that runs; false if there is none, or it waits for the store.
+    fn step(&mut self, share: &Share, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let State::Ready(given) = &mut running.state else {
+            return false;
+        };
+        let mut given = std::mem::take(given);
+        if site.now.time >= running.deadline {
+            (given, running.deadline) = (Given::Nothing, Time::NEVER);
+            self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
+        }
+        self.steps_left -= 1;
+        let state = match self.database.go_on(given) {
+            Step::Get(name) => self.get(name, storage, site),
+            Step::Scan(range) => self.scan(range, site),
+            Step::Pause => {
+                self.steps_left = 0;
+                State::Ready(Given::Nothing)
+            }
+            Step::Done(done) => {
+                site.stats.expired_keys += u64::from(done.deleted.expired);
+                site.stats.evicted_keys += u64::from(done.deleted.evicted);
+                site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
+                site.stats.damaged_records += u64::from(done.deleted.malformed);
+                if done.deleted.unswept_trims > 0 {
+                    site.notice(Notice::TrimUnswept { bucket: self.bucket });
+                }
+                let (task, may_end_wide_lock) = (running.task.take(), running.may_end_wide_lock);
+                self.running = None;
+                self.end(task, done, share, site.now.time);
+                self.gathering.may_end_wide_lock |= may_end_wide_lock && !self.gathering.answers.is_empty();
+                return true;
+            }
+        };
+        if let Some(running) = &mut self.running {
+            running.state = state;
+        }
+        true
+    }
+
+    fn may_begin(&self, journal: &Journal) -> bool {
+        let gathered = (self.overlay.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
+        (journal.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
+    }
+
+    fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
+        self.overlay.forget(if active(Mutant::OverlayForgottenEarly) {
+            journal.applied()
+        } else {
+            journal.stored()
+        });
+        if !self.may_begin(journal) {
+            return None;
+        }
+        let now = site.now.time;
+        // The expiry sweep gets one piece of each round, what writers owe it, and all the time that clients leave.
+        let task = if !self.may_write(journal) {
+            Some(self.queue.pop_read(now)?)
+        } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
+            None
+        } else {
+            self.queue.pop(now)
+        };
+        if task.is_none() && !self.is_sweep_due {
+            return None;
+        }
+        self.owed_until = match task {
+            Some(_) => Time::NEVER,
+            None => self.owed_until.min(now.plus_ms(OWED_MS_MAX)),
+        };
+        let moment = Moment {
+            may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
+            asker: task.as_ref().map(Task::asker).unwrap_or_default(),
+            majority_has_room: !self.shortage.has_lasted(now),
+            ..moment(journal, site)?
+        };
+        let is_of_coordinator = task.as_ref().is_some_and(|task| task.job.language() == GROUP_LANGUAGE);
+        let may_end_wide_lock = is_of_coordinator && self.database.holds_wide_lock();
+        match &task {
+            Some(task) if active(Mutant::LeaderForgetsAnswers) => {
+                let caller = task.call.caller ^ self.term;
+                self.database.begin(CallId { caller, ..task.call }, &task.job, moment);
+            }
+            Some(task) => self.database.begin(task.call, &task.job, moment),
+            None => self.database.begin_sweep(moment),
+        }
+        let keys = task.iter().flat_map(|task| self.database.later_keys(&task.job));
+        Some(Running {
+            ahead: keys.map(|key| self.key_of_head(key)).collect(),
+            has_told: false,
+            may_end_wide_lock,
+            task,
+            // A prepared transaction must be applied, however long that takes.
+            deadline: if is_of_coordinator {
+                Time::NEVER
+            } else {
+                now.plus_ms(JOB_MS_MAX)
+            },
+            state: State::Ready(Given::Nothing),
+        })
+    }
+
+    fn key_of_head(&self, key: &[u8]) -> RecordKey {
+        records::key_of(self.bucket, &self.database.name_of(key))
+    }
+
+    /// A record that the overlay lacks has no commit under way, so the store may show it at once.
+    fn get(&self, name: Bytes, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
+        if let Some(record) = self.overlay.get(&name) {
+            return State::Ready(Given::Record(record));
+        }
+        let key = records::key_of(self.bucket, &name);
+        match storage.and_then(|storage| records::at_hand(&key, storage)) {
+            Some(record) => State::Ready(Given::Record(record)),
+            None => State::Getting(records::get(key.clone(), site), key),
+        }
+    }
+
+    fn scan(&mut self, range: Range, site: &mut Site) -> State {
+        self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
+        State::Scanning(records::scan_names(self.bucket, &range, site), range)
+    }
+
+    /// True if the job that runs waits for this answer of the store.
+    pub(crate) fn awaits(&self, token: Token) -> bool {
+        let state = self.running.as_ref().map(|running| &running.state);
+        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
+    }
+
+    /// The store has answered the job that runs.
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
+        let Some(running) = &mut self.running else { return };
+        let given = match (&running.state, reply) {
+            (State::Getting(..), StoreReply::Record(record)) => {
+                Some(Given::Record(record.as_deref().map(records::value_of)))
+            }
+            (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
+                site.note_damage(key);
+                self.database.note_corrupt(records::name_of(key));
+                None
+            }
+            (State::Scanning(_, range), reply) => {
+                // The expiry sweep sees damaged records as empty, so that it can delete them.
+                let page = records::checked_page_in(reply, site)
+                    .filter(|page| page.damaged.is_empty() || running.task.is_none());
+                page.map(|page| Given::Page(self.overlay.over(records::named(&page, range.direction), range)))
+            }
+            (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
+            (State::Getting(..) | State::Ready(_), _) => None,
+        };
+        if given.is_none() {
+            // If the record is damaged and others have it, this term ends before the error is reported.
+            self.database.abort(Error::Unreadable);
+        }
+        running.state = State::Ready(given.unwrap_or(Given::Nothing));
+    }
+
+    fn end(&mut self, task: Option<Task>, done: Done, share: &Share, now: Time) {
+        let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
+            || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
+        if !is_dropped {
+            self.overlay.write(done.writes);
+        }
+        self.gathering.bytes += done
+            .published
+            .iter()
+            .map(|(channel, message)| channel.len() + message.len())
+            .sum::<usize>();
+        self.gathering.published.extend(done.published);
+        self.gathering.jobs.extend(done.jobs);
+        self.queue.signal(done.signals);
+        if done.wakes_all {
+            self.queue.signal_all();
+        }
+        let Some(task) = task else {
+            (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
+            return;
+        };
+        self.is_sweep_due |= done.wakes_sweep;
+        let answer = match done.ending {
+            Ending::Answered(replies) => Answer::Done(replies),
+            Ending::TimedOut(replies) => Answer::TimedOut(replies),
+            Ending::Waits(signals) => return self.queue.wait(task, signals, share),
+            // The call was cancelled while its job waited for the store, before the job claimed its keys.
+            Ending::Blocked(_) if !self.queue.is_open(&task) => {
+                self.is_sweep_due |= self.database.on_cancelled(task.call);
+                return;
+            }
+            Ending::Blocked(signal) => return self.queue.block(task, signal, share),
+            Ending::Redirected(redirect) => Answer::Redirected(redirect),
+            Ending::Stale | Ending::Swept { .. } => return self.queue.close(task.call),
+        };
+        let round = if done.is_provisional {
+            &mut self.provisional
+        } else {
+            &mut self.gathering
+        };
+        if let Answer::Done(replies) | Answer::TimedOut(replies) = &answer {
+            if replies.0.is_empty() {
+                self.queue.on_no_room(&task, now);
+            }
+            round.bytes += replies.0.len();
+        }
+        round.answers.push((task.from, task.call, answer));
+    }
+
+    fn has_round(&self, journal: &Journal) -> bool {
+        let Round { answers, jobs, .. } = &self.gathering;
+        let has_gathered = self.overlay.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
+        has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
+    }
+
+    /// Jobs may do another turn's work.
+    pub(crate) fn renew_steps(&mut self) {
+        self.steps_left = TURN_STEPS;
+    }
+
+    /// Ends the node's turn: sends what was batched to the other members.
+    pub(crate) fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
+        self.look_ahead(site);
+        if !self.has_round(journal) || site.now.time < self.next_entry_at {
+            return;
+        }
+        let mut round = std::mem::take(&mut self.gathering);
+        if self.overlay.open_bytes() > 0 {
+            let proposed = journal.act(site, |raft, _, out| raft.propose(self.overlay.entry(), out));
+            self.overlay.on_logged(proposed.expect("it may propose"));
+            self.proposals += 1;
+            if journal.share.is_long(journal.raft.unloaded_bytes()) {
+                self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
+            }
+        } else {
+            round.heartbeat = ReadIndex::send_heartbeat(journal, site);
+        }
+        // The expiry sweep goes before clients again once some of them have had their turn.
+        self.has_swept &= round.answers.is_empty();
+        round.index = journal.raft.last().index;
+        self.filled_at = self
+            .filled_at
+            .or_else(|| self.database.group_slots().map(|_| round.index));
+        if active(Mutant::ReadUnconfirmed) {
+            round.heartbeat = 0;
+        } else if active(Mutant::EarlierHeartbeatConfirms) {
+            round.heartbeat = round.heartbeat.saturating_sub(1);
+        } else if active(Mutant::UncommittedShown) && round.heartbeat > 0 {
+            return self.rounds.push_front(Round { index: 0, ..round });
+        }
+        self.rounds.push_back(round);
+    }
+
+    /// Prefetches records into the store's cache in parallel, so that jobs need not wait for them one after another.
+    fn look_ahead(&mut self, site: &mut Site) {
+        let Some(Running {
+            state: State::Getting(_, awaited),
+            ahead,
+            ..
+        }) = &mut self.running
+        else {
+            return;
+        };
+        let mut keys = Vec::new();
+        if ahead.len() <= LOOK_AHEAD {
+            keys = std::mem::take(ahead);
+        } else if let Some(at) = ahead.iter().position(|key| key == awaited) {
+            keys.extend(ahead.drain(..ahead.len().min(at + 1 + LOOK_AHEAD)).skip(at + 1));
+        }
+        let first_keys;
+        (first_keys, self.looked_ahead) = self.first_keys_after(self.looked_ahead);
+        for key in keys.into_iter().chain(first_keys) {
+            // The store must not be asked for a record with a commit under way.
+            if self.overlay.get(&records::name_of(&key)).is_none() {
+                records::get(key, site);
+            }
+        }
+    }
+
+    /// The next round whose answers may leave.
+    pub(crate) fn take_round(&mut self, journal: &Journal) -> Option<Round> {
+        let is_over = |round: &mut Round| round.is_over(journal, &self.read_index);
+        let round = if self.provisional.answers.is_empty() {
+            self.rounds.pop_front_if(is_over)?
+        } else {
+            std::mem::take(&mut self.provisional)
+        };
+        round.answers.iter().for_each(|answer| self.queue.close(answer.1));
+        Some(round)
+    }
+
+    /// When the next turn is to end.
+    pub(crate) fn due(&self, journal: &Journal, now: Time) -> Time {
+        let may_go_on = self.running.is_none() && self.may_begin(journal) && self.may_write(journal);
+        // Provisional answers may have filled a round, and left.
+        if self.steps_left == 0 || (may_go_on && self.queue.has_work()) {
+            now
+        } else if self.has_round(journal) {
+            now.max(self.next_entry_at)
+        } else if may_go_on {
+            self.queue.due()
+        } else {
+            Time::NEVER
+        }
+    }
+}

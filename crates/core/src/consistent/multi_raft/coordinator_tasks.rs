@@ -1,0 +1,374 @@
+//! Drives this node's [`Routine`]s: the transactions of its clients, and its chores in split buckets. It makes their
+//! calls, wakes them, and answers a client by its deadline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use torc_txn::Moment;
+use torc_txn::feed::FEED_LANGUAGE;
+use torc_txn::groups::{Errand, Map, Needs, Outgoing, Report, Routine};
+
+use crate::base::id::{BucketId, GroupId, RequestId};
+use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster;
+use crate::cluster::group_view::Oversize;
+use crate::consistent::calls::{self, Request};
+use crate::consistent::job_context::moment_in;
+use crate::consistent::multi_raft::Groups;
+use crate::consistent::placement::{has_majority, part_of};
+use crate::consistent::sending::publish;
+use crate::model::bucket::language_of;
+use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use crate::protocol::effect::Effect;
+use crate::site::Site;
+use crate::site::local::Origin;
+
+/// A transaction that holds no more than this is never refused for lack of memory.
+const SMALL_BYTES_MAX: u64 = 16 << 10;
+const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader, or its slots stayed locked. Try \
+    again; `torc cluster status` names the groups that have stopped";
+
+/// What a node does for a group that it leads. It does each once at a time.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Chore {
+    Errand(GroupId, Errand),
+    /// The parent and the child.
+    Split(GroupId, GroupId),
+    Measure(GroupId),
+}
+
+#[derive(Debug)]
+struct Client {
+    origin: Origin,
+    since: Time,
+    deadline: Time,
+    may_write: bool,
+    /// Its job may have taken effect.
+    is_in_doubt: bool,
+    /// It has gone, and is told nothing unless its job has taken effect.
+    has_given_up: bool,
+}
+
+#[derive(Debug)]
+struct Running {
+    routine: Routine,
+    bucket: BucketId,
+    /// `None` once it has its answer.
+    client: Option<Client>,
+    chore: Option<Chore>,
+    /// Its place in the schedule.
+    due: Time,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Routines {
+    running: BTreeMap<u64, Running>,
+    last_id: u64,
+    schedule: BTreeSet<(Time, u64)>,
+    blocking: BTreeMap<RequestId, u64>,
+    chores: BTreeSet<Chore>,
+    /// What their jobs hold together.
+    held_bytes: u64,
+}
+
+impl Routines {
+    pub(crate) fn len(&self) -> usize {
+        self.running.len()
+    }
+
+    pub(crate) fn due(&self) -> Time {
+        self.schedule.first().map_or(Time::NEVER, |(due, _)| *due)
+    }
+
+    pub(crate) fn is_doing(&self, chore: &Chore) -> bool {
+        self.chores.contains(chore)
+    }
+
+    /// Splits and their measurements share what the clients leave. An operator's ceiling could keep one from ending.
+    fn set_pace(&mut self, id: u64, site: &Site) {
+        let is_paced = |chore: &Chore| !matches!(chore, Chore::Errand(..)) && !active(Mutant::SplitUnpaced);
+        let running = self.running.get_mut(&id);
+        if let Some(running) = running.filter(|running| running.chore.as_ref().is_some_and(is_paced)) {
+            let sharers = self.chores.iter().filter(|chore| is_paced(chore)).count();
+            let share = site.background.transfers.share();
+            running.routine.set_pace(share / sharers.max(1) as u64);
+        }
+    }
+
+    fn add(&mut self, routine: Routine, bucket: BucketId, client: Option<Client>, chore: Option<Chore>, now: Time) {
+        self.last_id += 1;
+        self.chores.extend(chore.clone());
+        self.schedule.insert((now, self.last_id));
+        let running = Running {
+            routine,
+            bucket,
+            client,
+            chore,
+            due: now,
+        };
+        self.running.insert(self.last_id, running);
+    }
+
+    fn wake_at(&mut self, id: u64, due: Time) {
+        if let Some(running) = self.running.get_mut(&id) {
+            self.schedule.remove(&(std::mem::replace(&mut running.due, due), id));
+            self.schedule.extend((due != Time::NEVER).then_some((due, id)));
+        }
+    }
+
+    fn answer(&mut self, id: u64, outcome: Outcome, site: &mut Site) {
+        let Some(running) = self.running.get_mut(&id) else {
+            return;
+        };
+        running.routine.cancel();
+        if let Some(client) = running.client.take() {
+            if let Origin::Client(request) = client.origin {
+                self.blocking.remove(&request);
+            }
+            calls::finish(client.origin, outcome, site);
+        }
+    }
+
+    /// Fails the routine's client, unless that has its answer.
+    fn fail(&mut self, id: u64, site: &mut Site) {
+        let Some(Running {
+            client: Some(client),
+            bucket,
+            ..
+        }) = self.running.get(&id)
+        else {
+            return;
+        };
+        let is_unknown = client.is_in_doubt && client.may_write;
+        let cause = match site
+            .catalog
+            .bucket(*bucket)
+            .map(|bucket| (bucket.n / 2 + 1, 0, bucket.n))
+        {
+            Some((needed, answered, n)) if is_unknown => Cause::Deadline { needed, answered, n },
+            Some(_) => Cause::Unavailable(UNSERVED.into()),
+            None => Cause::NoSuchBucket,
+        };
+        let certainty = if is_unknown {
+            Certainty::Unknown
+        } else {
+            Certainty::NotApplied
+        };
+        self.answer(id, Outcome::Failed(Failure { cause, certainty }), site);
+    }
+
+    /// The client of a blocking request has gone. If its job may have taken an element, it still gets that.
+    pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        let Some(&id) = self.blocking.get(&request) else { return };
+        if let Some(running) = self.running.get_mut(&id) {
+            running.routine.cancel();
+            running.client.iter_mut().for_each(|client| client.has_given_up = true);
+        }
+        self.wake_at(id, site.now.time);
+    }
+}
+
+impl Groups {
+    /// Begins a routine for a job in a split bucket.
+    pub(super) fn begin_routine(&mut self, request: Request, site: &mut Site) {
+        let (now, bucket) = (site.now.time, request.bucket);
+        if self.routines.len() >= CALLS_MAX {
+            site.stats.busy += 1;
+            return calls::refuse(request.origin, Cause::Busy { retry_after_ms: 100 }, site);
+        }
+        let Some((map, moment)) = self.start_in(bucket, site) else {
+            return calls::refuse(request.origin, Cause::NoSuchBucket, site);
+        };
+        let client = Client {
+            origin: request.origin,
+            since: request.since,
+            deadline: request.deadline(),
+            may_write: request.job.may_write(),
+            is_in_doubt: false,
+            has_given_up: false,
+        };
+        if let (Origin::Client(id), true) = (request.origin, request.may_block()) {
+            self.routines.blocking.insert(id, self.routines.last_id + 1);
+        }
+        let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
+        let since_ms = Some(request.since.0 / 1_000);
+        let routine = if request.job.language() == FEED_LANGUAGE {
+            // A wait for changes gives no precedence for locks.
+            let since_ms = since_ms.filter(|_| !request.may_block());
+            Routine::feed(map, moment, request.job, since_ms, wait_ms)
+        } else {
+            site.stats.transactions += 1;
+            let languages = self.settings.languages.only(language_of(bucket));
+            Routine::transaction(
+                map,
+                moment,
+                languages,
+                (request.job, request.needs),
+                since_ms,
+                (wait_ms, JOB_MS_MAX),
+            )
+        };
+        self.routines.add(routine, bucket, Some(client), None, now);
+    }
+
+    /// Does nothing if the chore is under way.
+    pub(super) fn begin_chore(
+        &mut self,
+        chore: Chore,
+        bucket: BucketId,
+        site: &mut Site,
+        make: impl FnOnce(Rc<Map>, Moment) -> Routine,
+    ) {
+        if !self.routines.is_doing(&chore)
+            && let Some((map, moment)) = self.start_in(bucket, site)
+        {
+            (self.routines).add(make(map, moment), bucket, None, Some(chore), site.now.time);
+        }
+    }
+
+    fn start_in(&self, bucket: BucketId, site: &mut Site) -> Option<(Rc<Map>, Moment)> {
+        let limits = self.job_limits(site);
+        Some((self.router.map(bucket)?.clone(), moment_in(bucket, limits, site)?))
+    }
+
+    /// A call of a routine has ended.
+    pub(crate) fn on_routine_call(&mut self, id: u64, call: u32, outcome: &Outcome, site: &mut Site) {
+        let Some(running) = self.routines.running.get_mut(&id) else {
+            return;
+        };
+        let replies = if let Outcome::Replies(replies, _) = outcome {
+            Some(replies)
+        } else {
+            None
+        };
+        running.routine.on_answer(call, replies);
+        self.routines.wake_at(id, site.now.time);
+    }
+
+    /// Each that is due takes one step.
+    pub(super) fn run_routines(&mut self, site: &mut Site) {
+        let due = self
+            .routines
+            .schedule
+            .iter()
+            .take_while(|(due, _)| *due <= site.now.time);
+        for id in Vec::from_iter(due.map(|(_, id)| *id)) {
+            self.run_routine(id, site);
+        }
+    }
+
+    fn run_routine(&mut self, id: u64, site: &mut Site) {
+        self.routines.set_pace(id, site);
+        let Some(running) = self.routines.running.get_mut(&id) else {
+            return;
+        };
+        let (now, bucket, chore) = (site.now.time, running.bucket, running.chore.clone());
+        let (map, held_before) = (self.router.map(bucket), running.routine.held_bytes() as u64);
+        let reports = map.map(|map| running.routine.go_on(now.0 / 1_000, site.agreed_wall().0, map));
+        let is_over = reports.is_none() || running.routine.is_over();
+        let held = if is_over {
+            0
+        } else {
+            running.routine.held_bytes() as u64
+        };
+        let others = self.routines.held_bytes - held_before;
+        self.routines.held_bytes = others + held;
+        // One alone may exceed the budget, as a job at a leader may.
+        let is_too_much = held > held_before.max(SMALL_BYTES_MAX) && others > self.settings.budget.jobs;
+        let due = Time(running.routine.due_ms().saturating_mul(1_000)).min(Time::NEVER);
+        for report in reports.unwrap_or_default() {
+            self.on_report(id, (bucket, chore.as_ref()), report, site);
+        }
+        match self.routines.running[&id].client {
+            Some(Client {
+                has_given_up: true,
+                is_in_doubt: false,
+                ..
+            }) => self.routines.answer(id, calls::given_up(), site),
+            Some(Client { is_in_doubt: false, .. }) if is_too_much => {
+                site.stats.busy += 1;
+                let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
+                self.routines.answer(id, Outcome::Failed(failure), site);
+            }
+            Some(Client { deadline, .. }) if is_over || deadline <= now => self.routines.fail(id, site),
+            Some(_) | None => {}
+        }
+        let deadline = self.routines.running[&id].client.as_ref().map(|client| client.deadline);
+        if is_over {
+            self.routines.wake_at(id, Time::NEVER);
+            self.routines.running.remove(&id);
+            chore.inspect(|chore| _ = self.routines.chores.remove(chore));
+        } else {
+            self.routines.wake_at(id, due.min(deadline.unwrap_or(Time::NEVER)));
+        }
+    }
+
+    fn on_report(&mut self, id: u64, (bucket, chore): (BucketId, Option<&Chore>), report: Report, site: &mut Site) {
+        match (report, chore) {
+            (Report::Call(outgoing), _) => self.call_for(id, bucket, outgoing, site),
+            (Report::Narrowed(group, end), _) => {
+                (self.router).on_narrowed(GroupId(group), end, site.routing.ring().cluster());
+            }
+            (Report::InDoubt(is_in_doubt), _) => {
+                let client = self
+                    .routines
+                    .running
+                    .get_mut(&id)
+                    .and_then(|running| running.client.as_mut());
+                client.into_iter().for_each(|client| client.is_in_doubt = is_in_doubt);
+            }
+            (Report::Answer(replies), _) => {
+                let n = part_of(GroupId::of(bucket), site).map_or(1, |part| part.replicas.len() as u8);
+                let answered = Answered {
+                    answered: n / 2 + 1,
+                    n,
+                    ..Answered::default()
+                };
+                self.routines.answer(id, Outcome::Replies(replies, answered), site);
+            }
+            (Report::Published(channel, message), _) => {
+                publish(channel.clone(), message.clone(), site);
+                site.out.push(Effect::Published { channel, message });
+            }
+            (Report::Median(first), Some(&Chore::Measure(group))) => {
+                self.splits.on_median(group);
+                self.proposals.push(cluster::Command::Split { group, first });
+            }
+            (Report::Indivisible(slot), Some(&Chore::Measure(group))) => {
+                self.splits.on_indivisible(group, Oversize::Slot(slot));
+            }
+            (Report::Uneven, Some(&Chore::Measure(group))) => self.splits.on_indivisible(group, Oversize::Uneven),
+            (Report::Split, Some(&Chore::Split(_, child))) => self.proposals.push(cluster::Command::SplitDone(child)),
+            (Report::Median(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
+                unreachable!("only chores report that")
+            }
+        }
+    }
+
+    fn call_for(&mut self, id: u64, bucket: BucketId, outgoing: Outgoing, site: &mut Site) {
+        let (now, group) = (site.now.time, GroupId(outgoing.group));
+        let origin = outgoing.number.map_or(Origin::Nobody, |call| Origin::Routine(id, call));
+        // Another node may have named a group that this one has yet to hear of.
+        if (site.routing.ring().cluster().slot_group(group)).is_none_or(|group| group.bucket != bucket) {
+            return calls::refuse(origin, Cause::NoSuchBucket, site);
+        }
+        if outgoing.is_optional && !has_majority(group, site) {
+            return calls::refuse(origin, Cause::Unavailable(UNSERVED.into()), site);
+        }
+        let client = (self.routines.running.get(&id)).and_then(|running| running.client.as_ref());
+        let ranked = client.filter(|_| outgoing.has_rank_of_client);
+        let request = Request {
+            origin,
+            bucket,
+            job: outgoing.job,
+            needs: Needs::default(),
+            since: ranked.map_or(now, |client| client.since),
+            waits_until: now.plus_ms(outgoing.wait_ms),
+            timeout_ms: outgoing.timeout_ms,
+            is_stale: false,
+        };
+        self.begin(group, request, site);
+    }
+}

@@ -1,0 +1,383 @@
+//! Multi-Raft: all groups of one node together. Hands each call, message, store reply and timer to its group, shares
+//! the memory budget among the groups, and does the work that spans several of them.
+
+mod balance;
+mod coordinator_tasks;
+mod index;
+mod lag;
+mod pipelines;
+mod quiescence_reports;
+mod router;
+mod splits;
+pub(super) mod stored_logs;
+mod view;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use torc_txn::{JobLimits, Languages};
+
+use crate::base::id::{GroupId, NodeId, Token};
+use crate::base::limits::GROUP_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::role::{Role, role_of};
+use crate::cluster::{self, Part};
+use crate::consistent::budget::{Budget, Held, Share};
+use crate::consistent::group::BucketGroup;
+use crate::consistent::group::index_entry::IndexEntry;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::group::status_poll::{NoRescue, Rescue};
+use crate::consistent::multi_raft::balance::Balance;
+use crate::consistent::multi_raft::coordinator_tasks::Routines;
+use crate::consistent::multi_raft::index::Index;
+use crate::consistent::multi_raft::pipelines::Pipelines;
+use crate::consistent::multi_raft::quiescence_reports::{Circumstances, Reports};
+use crate::consistent::multi_raft::router::Router;
+use crate::consistent::multi_raft::splits::Splits;
+use crate::consistent::multi_raft::stored_logs::of_buckets;
+use crate::consistent::placement::{bucket_of, part_of};
+use crate::consistent::records;
+use crate::consistent::settings::Settings;
+use crate::model::storage::{AtHand, GroupLog, StoreReply};
+use crate::protocol::consistent::ConsistentMessage;
+use crate::protocol::effect::Effect;
+use crate::site::Site;
+
+/// The consistent buckets that this node replicates or calls.
+#[derive(Debug)]
+pub struct Groups {
+    pub settings: Settings,
+    /// Commands to propose to the cluster group.
+    pub proposals: Vec<cluster::Command>,
+    groups: BTreeMap<GroupId, BucketGroup>,
+    index: Index,
+    /// The memory that all groups hold.
+    held: Held,
+    /// How many logs the node had at the end of its last turn.
+    logs: u64,
+    /// Groups that wait for others to free some of the backlog budget, the longest wait first.
+    starved: VecDeque<GroupId>,
+    /// The one of them whose turn it is.
+    served: Option<GroupId>,
+    balance: Balance,
+    router: Router,
+    pipelines: Pipelines,
+    routines: Routines,
+    splits: Splits,
+    circumstances: Circumstances,
+    reports: Reports,
+    due: Time,
+}
+
+impl Groups {
+    /// Starts from the logs on disk.
+    pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
+        let mut groups = Self {
+            settings: Settings {
+                languages,
+                budget: Budget::default(),
+                group_bytes_max: GROUP_BYTES_MAX,
+                is_leaving: false,
+                is_discarding: false,
+            },
+            proposals: Vec::new(),
+            groups: BTreeMap::new(),
+            index: Index::default(),
+            held: Held::default(),
+            logs: 0,
+            starved: VecDeque::new(),
+            served: None,
+            balance: Balance::default(),
+            router: Router::default(),
+            pipelines: Pipelines::default(),
+            routines: Routines::default(),
+            splits: Splits::default(),
+            circumstances: Circumstances::default(),
+            reports: Reports::default(),
+            due: Time::NEVER,
+        };
+        of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
+        groups.follow_ring(site);
+        groups
+    }
+
+    fn add(&mut self, id: GroupId, log: Option<&GroupLog>, site: &mut Site) {
+        let before = site.last_token();
+        self.groups.insert(id, BucketGroup::new(id, log, site));
+        self.index.note_tokens(id, before, site.last_token());
+    }
+
+    /// Runs an event on a group, and does what follows from it.
+    fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
+        self.with_storage(id, None, site, event)
+    }
+
+    /// The same in a step that may read what the store has at hand.
+    fn with_storage<T>(
+        &mut self,
+        id: GroupId,
+        storage: Option<&mut (dyn AtHand + '_)>,
+        site: &mut Site,
+        event: impl FnOnce(&mut BucketGroup, &mut Site) -> T,
+    ) -> T {
+        let before = site.last_token();
+        let group = self
+            .groups
+            .entry(id)
+            .or_insert_with(|| BucketGroup::new(id, None, site));
+        let others = self.held.minus(group.held);
+        if let Some(member) = &mut group.member {
+            member.journal.share = Share {
+                budget: self.settings.budget,
+                others,
+                logs: self.logs,
+                must_yield: !self.starved.is_empty() && self.served != Some(id),
+            };
+        }
+        let result = event(group, site);
+        group.go_on(&self.settings, storage, site);
+        group.held = group.member.as_ref().map(GroupMember::held).unwrap_or_default();
+        self.held = others.plus(group.held);
+        if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
+            group.is_starved = true;
+            self.starved.push_back(id);
+        }
+        self.proposals.extend(group.proposal.take());
+        self.due = self.due.min(group.due);
+        self.index.note_tokens(id, before, site.last_token());
+        self.index.follow(id, group);
+        for job in group.jobs.drain(..) {
+            self.router.on_job_of_sweep(id, job, site);
+        }
+        if !group.calls.redirected.is_empty() {
+            self.router.on_redirected(id, &mut group.calls.redirected, site);
+        }
+        result
+    }
+
+    /// The position of the first starved group that the budget admits now. A follower needs less than a leader.
+    fn next_starved(&self) -> Option<usize> {
+        let bytes_max = self.settings.budget.backlog;
+        if self.held.unstored > bytes_max {
+            return None;
+        }
+        let may_write = self.held.unstored + self.held.undecided <= bytes_max;
+        let serves = |id| Some(self.groups.get(id)?.member.as_ref()?.service.is_some());
+        self.starved.iter().position(|id| may_write || serves(id) != Some(true))
+    }
+
+    /// Resumes starved groups while the budget allows. One that wants more afterwards goes to the back of the queue.
+    fn serve_starved(&mut self, site: &mut Site) {
+        for _ in 0..self.starved.len() {
+            self.served = self.next_starved().and_then(|at| self.starved.remove(at));
+            let Some(id) = self.served else { break };
+            if self.groups.contains_key(&id) {
+                self.with(id, site, |group, _| group.is_starved = false);
+            }
+        }
+        self.served = None;
+    }
+
+    /// Bytes that the groups hold in memory: logs, uncommitted records, pages of snapshot transfers, and jobs that wait
+    /// at leaders. The calls of this node's own clients are not counted, nor what the store has been given.
+    #[must_use]
+    pub fn held_bytes(&self) -> u64 {
+        self.held.bytes()
+    }
+
+    /// For what concerns every group, and is rare: a new ring, a lost connection, an operator.
+    fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
+        for id in self.groups.keys().copied().collect::<Vec<_>>() {
+            self.with(id, site, &event);
+        }
+    }
+
+    fn job_limits(&self, site: &Site) -> JobLimits {
+        self.settings.budget.job_limits(site.routing.ring().cluster())
+    }
+
+    /// Era and term, if this node leads a group and serves it.
+    #[must_use]
+    pub(crate) fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
+        let member = self.groups.get(&id)?.member.as_ref()?;
+        Some((member.journal.era, member.service.as_ref()?.term))
+    }
+
+    pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
+        match message {
+            ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
+                self.with(id, site, |group, site| group.on_group_message(from, *message, site));
+            }
+            ConsistentMessage::Group(..) | ConsistentMessage::Lagging => {}
+            ConsistentMessage::Quiescent(groups) => self.on_quiescent(from, groups, site.now.time),
+            ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
+        }
+    }
+
+    /// Handles a reply of the store, or returns it if the request was not made here.
+    pub(crate) fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        storage: Option<&mut dyn AtHand>,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
+        match self
+            .index
+            .tokens
+            .remove(&token)
+            .filter(|id| self.groups.contains_key(id))
+        {
+            Some(id) => self.with_storage(id, storage, site, |group, site| group.on_stored(token, reply, site)),
+            None => Some(reply),
+        }
+    }
+
+    /// When `end_turn` is due.
+    #[must_use]
+    pub fn due(&self, now: Time) -> Time {
+        let of_split = self.router.due().min(self.routines.due()).min(self.splits.look_at);
+        if self.next_starved().is_some() {
+            now
+        } else {
+            self.due.min(of_split)
+        }
+    }
+
+    /// Runs the calls that have gathered, sends what was batched, and acts on timers.
+    pub fn end_turn(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        self.serve_starved(site);
+        self.look_after_splits(site);
+        self.route_again(site);
+        self.run_routines(site);
+        for (id, node) in self.balance.next_step(&self.groups, site) {
+            self.with(id, site, |group, site| group.pass_to(node, site));
+        }
+        for id in self.index.due_at(site.now.time) {
+            self.with_storage(id, storage.as_deref_mut(), site, BucketGroup::pass_calls_on);
+            self.with(id, site, BucketGroup::end_turn);
+        }
+        (self.due, self.logs) = (self.index.next_due(), self.index.logs());
+    }
+
+    /// The node acts on a new ring.
+    pub fn follow_ring(&mut self, site: &mut Site) {
+        for id in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
+            if !self.groups.contains_key(&id) {
+                self.add(id, None, site);
+            }
+        }
+        self.with_each(site, BucketGroup::follow_ring);
+        self.balance.follow_ring(site.id, site.routing.ring().cluster());
+        self.router.follow_ring(site.routing.ring().cluster());
+        self.splits.follow_ring(site);
+        let is_gone = |id: &GroupId, group: &mut BucketGroup| {
+            group.is_clear() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
+        };
+        for (id, group) in self.groups.extract_if(.., is_gone) {
+            self.index.update(id, group.indexed, IndexEntry::ABSENT);
+        }
+    }
+
+    /// True if no group at this place holds up this node's next step there.
+    #[must_use]
+    pub(crate) fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
+        let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
+        let founded = cluster
+            .founded()
+            .filter(|id| cluster.place_of_group(*id) == Some(place));
+        founded
+            .filter_map(|id| self.groups.get(&id))
+            .all(|group| match &group.member {
+                Some(member) => member.has_done_its_share(role),
+                None => group.is_clear() && !matches!(role, Role::Target | Role::Joining),
+            })
+    }
+
+    /// The connection to a node broke.
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.with_each(site, |group, site| group.on_broken(node, site));
+    }
+
+    /// The node is about to stop: it hands over what it leads.
+    pub(crate) fn on_leave(&mut self, site: &mut Site) {
+        self.settings.is_leaving = true;
+        self.with_each(site, |group, site| {
+            group.resume(site);
+            group.look_at = site.now.time;
+        });
+    }
+
+    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those
+    /// has forgotten nothing and is kept: otherwise a peer with outdated knowledge could invalidate the member ids of a
+    /// majority.
+    pub fn forget(&mut self, seen: u64, site: &mut Site) {
+        self.with_each(site, |group, site| {
+            let is_doubtful = |member: &mut GroupMember| {
+                (member.journal.member_since_boot <= seen || active(Mutant::OldMemoryTakesMemberId))
+                    && !active(Mutant::OldDiskKeepsMemberId)
+            };
+            if let Some(GroupMember { mut journal, .. }) = group.member.take_if(is_doubtful) {
+                journal.change_member_id(site);
+                group.member = Some(GroupMember::new(journal));
+            }
+        });
+    }
+
+    /// The groups of which this node may have records from one name of the store to another, each with its part of that
+    /// range and with whether another node has them too.
+    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(GroupId, (Bytes, Bytes), bool)> {
+        let touched = |(id, group): (&GroupId, &BucketGroup)| {
+            let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
+            let (start, end) = records::bounds(member.journal.bucket());
+            let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
+            (range.0 < range.1).then(|| (*id, range, member.journal.has_others()))
+        };
+        self.groups.iter().filter_map(touched).collect()
+    }
+
+    /// True if other nodes have all that this one has from one name of the store to another.
+    #[must_use]
+    pub(crate) fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
+        self.touched(first, last).iter().all(|touched| touched.2)
+    }
+
+    /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that
+    /// records this.
+    pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
+        let mut token = None;
+        for (id, range, _) in self.touched(first, last) {
+            let noted = self.with(id, site, |group, site| {
+                Some(group.member.as_mut()?.on_damage(range, site))
+            });
+            token = noted.or(token);
+        }
+        token
+    }
+
+    /// Requests the status of every group, for an operator.
+    pub(crate) fn ask_around(&mut self, site: &mut Site) {
+        self.with_each(site, BucketGroup::ask_around);
+    }
+
+    /// Plans the rescue of a group from the statuses that its nodes have just reported.
+    ///
+    /// # Errors
+    /// Why it is not rescued.
+    pub fn rescue(&self, id: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
+        let group = self.groups.get(&id).ok_or(NoRescue::NotNeeded)?;
+        group.census.rescue(id, site)
+    }
+
+    /// Calls of this node's clients that have no answer yet.
+    #[must_use]
+    pub fn in_flight(&self) -> usize {
+        self.index.calls() + self.router.len() + self.routines.len()
+    }
+
+    /// The calls among those that matter only while a routine waits for them. It looks at every call.
+    pub(crate) fn calls_without_client(&self) -> usize {
+        self.groups.values().map(|group| group.calls.without_client()).sum()
+    }
+}

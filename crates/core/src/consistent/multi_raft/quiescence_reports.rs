@@ -1,0 +1,123 @@
+//! Lets the followers of quiescent groups answer stale reads. In place of their heartbeats, each node sends each peer
+//! one report of the groups in which it is still quiescent.
+//!
+//! A leader reports a group only while a majority has reported it within [`PATIENCE_MS`], which is as long as a leader
+//! that is awake goes on without one. So the reads are no staler than in a group that is awake.
+
+use std::collections::BTreeMap;
+
+use crate::base::features;
+use crate::base::id::{GroupId, NodeId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::group::BucketGroup;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::multi_raft::Groups;
+use crate::consistent::reads::stalls::Stalls;
+use crate::model::storage::StoreHealth;
+use crate::protocol::consistent::ConsistentMessage;
+use crate::protocol::message::Message;
+use crate::raft::{PATIENCE_MS, Position};
+use crate::site::Site;
+
+/// Reports are so many milliseconds apart. When a group resumes, its followers doubt the heartbeats for up to 2 s, and
+/// the last report must outlast that.
+const REPORT_MS: u64 = 500;
+
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    sent_at: Option<Time>,
+    stalls: Stalls,
+}
+
+/// What quiescent groups assume of their node.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Circumstances {
+    peers_up: Vec<NodeId>,
+    health: StoreHealth,
+}
+
+impl Groups {
+    pub(super) fn resume_if_circumstances_change(&mut self, site: &mut Site) {
+        let circumstances = Circumstances {
+            peers_up: site.peers.up().collect(),
+            health: site.health,
+        };
+        if circumstances != self.circumstances {
+            self.circumstances = circumstances;
+            self.with_each(site, BucketGroup::resume);
+        }
+    }
+
+    /// To be called with each heartbeat.
+    pub(super) fn report_quiescence(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        self.reports.stalls.note_awake(now);
+        let is_due = (self.reports.sent_at).is_none_or(|at| at.next_multiple_of_ms(REPORT_MS) <= now);
+        let is_understood = site.routing.ring().cluster().has_feature(features::UPKEEP);
+        if !is_due || !is_understood || active(Mutant::QuiescenceUnreported) {
+            return;
+        }
+        self.reports.sent_at = Some(now);
+        let mut by_node = BTreeMap::<NodeId, Vec<_>>::new();
+        for (id, group) in &mut self.groups {
+            let Some(member) = group.member.as_mut().filter(|it| it.journal.raft.is_quiescent()) else {
+                continue;
+            };
+            let (raft, era) = (&member.journal.raft, member.journal.era);
+            let mut tell = |node| by_node.entry(node).or_default().push((*id, era, raft.last()));
+            if !member.journal.is_leading() {
+                raft.leader().into_iter().for_each(|leader| tell(leader.node));
+            } else if let Some(heard_at) = member.majority_heard_at(now) {
+                let voters = raft.voters().iter().map(|voter| voter.node);
+                voters.filter(|node| *node != site.id).for_each(tell);
+                // For the time after it has stepped down.
+                member.stale_reader.on_quiescent(heard_at);
+            }
+        }
+        for (node, groups) in by_node {
+            site.send(&[node], Message::Consistent(ConsistentMessage::Quiescent(groups)));
+        }
+    }
+
+    /// A report sets no timer and makes no work, so the groups need not go on.
+    pub(super) fn on_quiescent(&mut self, from: NodeId, groups: Vec<(GroupId, u64, Position)>, now: Time) {
+        self.reports.stalls.note_awake(now);
+        if self.reports.stalls.is_in_doubt(now) && !active(Mutant::StalledReportTrusted) {
+            return;
+        }
+        for (id, era, last) in groups {
+            if let Some(member) = self.groups.get_mut(&id).and_then(|group| group.member.as_mut()) {
+                member.on_quiescent(from, era, last, now);
+            }
+        }
+    }
+}
+
+impl GroupMember {
+    fn on_quiescent(&mut self, from: NodeId, era: u64, last: Position, now: Time) {
+        let raft = &self.journal.raft;
+        if !raft.is_quiescent() || (self.journal.era, raft.last()) != (era, last) {
+            return;
+        }
+        if raft.leader().is_some_and(|leader| leader.node == from) {
+            self.stale_reader.on_quiescent(now);
+        } else if self.journal.is_leading() && raft.voters().iter().any(|voter| voter.node == from) {
+            (self.reporters).retain(|(node, at)| *node != from && now < at.plus_ms(PATIENCE_MS));
+            self.reporters.push((from, now));
+        }
+    }
+
+    /// At a leader: since when a majority has reported that it still follows. `None` if that is too long ago.
+    fn majority_heard_at(&self, now: Time) -> Option<Time> {
+        let voters = self.journal.raft.voters();
+        let others_needed = voters.len() / 2;
+        if others_needed == 0 || active(Mutant::ReportsWithoutMajority) {
+            return Some(now);
+        }
+        let latest_first = self.reporters.iter().rev();
+        let mut of_voters = latest_first.filter(|(node, _)| voters.iter().any(|voter| voter.node == *node));
+        let (_, at) = of_voters.nth(others_needed - 1)?;
+        (now < at.plus_ms(PATIENCE_MS)).then_some(*at)
+    }
+}

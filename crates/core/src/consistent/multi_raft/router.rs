@@ -1,0 +1,230 @@
+//! Takes the jobs of this node's clients, and routes them: to a bucket's group, or to a transaction over several.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use torc_txn::feed::FEED_LANGUAGE;
+use torc_txn::groups::{Map, Needs, Redirect, Route};
+use torc_txn::{Job, LanguageId};
+
+use crate::base::features;
+use crate::base::id::{BucketId, GroupId, RequestId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::Cluster;
+use crate::consistent::calls::{self, Request};
+use crate::consistent::multi_raft::Groups;
+use crate::consistent::placement::has_majority;
+use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
+use crate::model::command::Call;
+use crate::model::outcome::Cause;
+use crate::site::Site;
+use crate::site::local::Origin;
+
+/// A request waits for so long, in milliseconds, while this node's map does not show where a group's slots have gone.
+const AGAIN_MS: u64 = 5;
+/// The timeout of a job that a group's sweep has asked for.
+const SWEEP_JOB_MS: u64 = 3_000;
+
+/// The maps of split buckets, and the requests that wait to be routed again.
+#[derive(Debug, Default)]
+pub(crate) struct Router {
+    maps: BTreeMap<BucketId, Rc<Map>>,
+    /// Where the slots of groups that are being split end, as they have said. The cluster learns that a little later.
+    ends: BTreeMap<GroupId, u16>,
+    /// Each with the time at which it goes on.
+    redirected: Vec<(Time, Request)>,
+}
+
+impl Router {
+    pub(crate) fn map(&self, bucket: BucketId) -> Option<&Rc<Map>> {
+        self.maps.get(&bucket)
+    }
+
+    pub(crate) fn follow_ring(&mut self, cluster: &Cluster) {
+        let splits = Vec::from_iter(cluster.splits());
+        self.ends
+            .retain(|group, _| splits.iter().any(|(parent, ..)| parent == group));
+        let has_left =
+            |(parent, _, first): &&(GroupId, GroupId, u16)| self.ends.get(parent).is_some_and(|end| end <= first);
+        let taken_over = Vec::from_iter(splits.iter().filter(has_left).map(|(_, child, _)| *child));
+        let mut by_bucket = BTreeMap::<BucketId, (Vec<_>, bool)>::new();
+        for (id, group) in cluster.slot_groups() {
+            let (groups, is_changing) = by_bucket.entry(group.bucket).or_default();
+            groups.extend((group.is_serving || taken_over.contains(&id)).then_some((group.slots.first, id.0)));
+            *is_changing |= !group.is_serving;
+        }
+        let map = |(bucket, (groups, is_changing))| (bucket, Rc::new(Map::new(groups, is_changing)));
+        self.maps = by_bucket.into_iter().map(map).collect();
+    }
+
+    /// A group has said that it has no slot from `end` on.
+    pub(crate) fn on_narrowed(&mut self, group: GroupId, end: u16, cluster: &Cluster) {
+        let is_news = cluster.slot_group(group).is_some_and(|mapped| end < mapped.slots.end);
+        if is_news && self.ends.insert(group, end) != Some(end) {
+            self.follow_ring(cluster);
+        }
+    }
+
+    pub(crate) fn on_redirected(&mut self, group: GroupId, requests: &mut Vec<(Request, Redirect)>, site: &Site) {
+        for (mut request, redirect) in requests.drain(..) {
+            self.on_narrowed(group, redirect.end, site.routing.ring().cluster());
+            let pause_ms = if request.needs.add(redirect.need) { 0 } else { AGAIN_MS };
+            self.redirected.push((site.now.time.plus_ms(pause_ms), request));
+        }
+    }
+
+    pub(crate) fn on_job_of_sweep(&mut self, group: GroupId, job: Job, site: &Site) {
+        let (now, Some(bucket)) = (site.now.time, site.routing.ring().cluster().bucket_of(group)) else {
+            return;
+        };
+        let request = Request {
+            origin: Origin::Nobody,
+            bucket,
+            job,
+            needs: Needs::default(),
+            since: now,
+            waits_until: now,
+            timeout_ms: SWEEP_JOB_MS,
+            is_stale: false,
+        };
+        self.redirected.push((now, request));
+    }
+
+    pub(crate) fn due(&self) -> Time {
+        self.redirected.iter().map(|(at, _)| *at).min().unwrap_or(Time::NEVER)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.redirected.len()
+    }
+}
+
+impl Groups {
+    pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        let now = site.now.time;
+        let request = Request {
+            origin,
+            bucket: call.bucket,
+            job: call.job,
+            needs: Needs::default(),
+            since: now,
+            waits_until: now.plus_ms(call.wait_ms),
+            timeout_ms: now.ms_until(deadline),
+            is_stale: call.options.stale,
+        };
+        if (call.options.by_key || active(Mutant::OrderIgnored))
+            && let Some(map) = self.router.map(request.bucket)
+            && self.objection(&request, deadline, site).is_none()
+            && let parts = map.divide(&self.settings.languages, &request.job)
+            && parts.len() > 1
+        {
+            return self.begin_parts(&request, parts, site);
+        }
+        self.route(request, deadline, site);
+    }
+
+    /// Routes the requests that groups have sent elsewhere.
+    pub(super) fn route_again(&mut self, site: &mut Site) {
+        let due = Vec::from_iter(self.router.redirected.extract_if(.., |(at, _)| *at <= site.now.time));
+        for (_, request) in due {
+            let deadline = request.deadline();
+            self.route(request, deadline, site);
+        }
+    }
+
+    fn route(&mut self, mut request: Request, deadline: Time, site: &mut Site) {
+        if let Some(cause) = self.objection(&request, deadline, site) {
+            return calls::refuse(request.origin, cause, site);
+        }
+        let Some(map) = self.router.map(request.bucket) else {
+            return self.begin(GroupId::of(request.bucket), request, site);
+        };
+        if request.job.language() == FEED_LANGUAGE {
+            return self.begin_routine(request, site);
+        }
+        match map.route(&self.settings.languages, &mut request.job, &request.needs) {
+            Route::Group(group) => self.begin(GroupId(group), request, site),
+            Route::Anywhere => {
+                let group = map.first_group(|group| has_majority(GroupId(group), site));
+                self.begin(GroupId(group), request, site);
+            }
+            Route::Transaction => self.begin_routine(request, site),
+        }
+    }
+
+    fn objection(&self, request: &Request, deadline: Time, site: &Site) -> Option<Cause> {
+        let bytes_max = self.job_limits(site).job_bytes;
+        Some(match site.catalog.bucket(request.bucket) {
+            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, request.job.language(), site) => cause,
+            Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
+                let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
+                Cause::NotEnoughReplicas { needed, answered, n }
+            }
+            Some(bucket) if bucket.mode == Mode::Consistent && request.job.as_bytes().len() <= bytes_max => {
+                return None;
+            }
+            // The leader might take it for a broken message.
+            Some(bucket) if bucket.mode == Mode::Consistent => Cause::BadRequest(format!(
+                "a command in a consistent bucket may have {bytes_max} bytes; split it"
+            )),
+            Some(bucket) => Cause::WrongMode(format!(
+                "bucket '{}' is available, and this needs a consistent bucket such as 'strong'",
+                bucket.name
+            )),
+            None => Cause::NoSuchBucket,
+        })
+    }
+
+    /// Why a job in this language can't run in the bucket.
+    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
+        let name = &bucket.name;
+        if language == FEED_LANGUAGE {
+            let text = "watches and backups can be used once all nodes are upgraded";
+            let has_feed = site.routing.ring().cluster().has_feature(features::FEED);
+            return (!has_feed).then(|| Cause::Unavailable(text.into()));
+        }
+        if language == language_of(bucket.id) {
+            let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
+            return (!self.settings.languages.has(language)).then(lacks);
+        }
+        Some(Cause::WrongMode(if bucket.id == POOL_ID {
+            format!("bucket '{name}' holds DynamoDB's tables; use the DynamoDB port, or another bucket")
+        } else {
+            format!("bucket '{name}' holds keys, not tables")
+        }))
+    }
+
+    /// Makes a call to one group.
+    pub(super) fn begin(&mut self, id: GroupId, request: Request, site: &mut Site) {
+        let (origin, may_block) = (request.origin, request.may_block());
+        match self.groups.get_mut(&id) {
+            // The call only waits for the end of the turn, which is due already.
+            Some(group) if group.due <= site.now.time && !request.is_stale => {
+                group.call(request, site);
+                self.index.follow(id, group);
+            }
+            _ => self.with(id, site, |group, site| group.call(request, site)),
+        }
+        if may_block
+            && let Origin::Client(request) = origin
+            && self.groups[&id].calls.is_blocking(request)
+        {
+            self.index.blocking.insert(request, id);
+        }
+    }
+
+    /// The client of a blocking request has gone.
+    pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        let origin = Origin::Client(request);
+        let mut waiting = self.router.redirected.iter();
+        if let Some(&id) = self.index.blocking.get(&request) {
+            self.with(id, site, |group, site| group.abandon(request, site));
+        } else if let Some(place) = waiting.position(|(_, other)| other.origin == origin && other.may_block()) {
+            self.router.redirected.remove(place);
+            calls::finish(origin, calls::given_up(), site);
+        } else {
+            self.routines.abandon(request, site);
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! What the leaders of a split bucket's groups see to: transactions that were left unfinished, the splits that the
+//! cluster has ordered, and groups that have grown too large.
+
+use std::collections::BTreeMap;
+
+use torc_txn::groups::{Errand, Routine};
+
+use crate::base::features;
+use crate::base::id::{BucketId, GroupId};
+use crate::base::limits::GROUPS_MAX;
+use crate::base::time::Time;
+use crate::cluster::group_view::Oversize;
+use crate::cluster::{Cluster, Command};
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::multi_raft::Groups;
+use crate::consistent::multi_raft::coordinator_tasks::Chore;
+use crate::consistent::placement::part_of;
+use crate::consistent::raft_log::Journal;
+use crate::model::bucket::{POOL_ID, language_of};
+use crate::raft::HEARTBEAT_MS;
+use crate::site::Site;
+
+/// While a bucket has fewer groups than so many for each node, they are split at a small share of the usual size: small
+/// groups spread its load sooner.
+const GROUPS_PER_NODE: usize = 4;
+const EARLY_SHARE: u64 = 16;
+/// A group is measured this often at most, in milliseconds.
+const MEASURE_MS: u64 = 2_000;
+/// A group of a bucket with a size that can't be split is measured again after so many milliseconds.
+const REMEASURE_MS: u64 = 3_600_000;
+/// A split that a rescue has lost is ordered this often until the cluster has it, in milliseconds.
+const REORDER_MS: u64 = 2_000;
+
+#[derive(Debug)]
+pub(crate) struct Splits {
+    pub look_at: Time,
+    /// No split that a rescue has lost is ordered again before then.
+    reorder_at: Time,
+    measured: BTreeMap<GroupId, Measurement>,
+}
+
+/// The last search for the slot at which to split a group.
+#[derive(Debug)]
+struct Measurement {
+    at: Time,
+    /// The group's size then.
+    bytes: u64,
+    /// It has found that no split would help.
+    is_indivisible: bool,
+    /// Why no split would help.
+    why: Option<Oversize>,
+    /// The bucket had a size then.
+    had_size: bool,
+}
+
+impl Measurement {
+    /// A group that can't be split is read again only once it has grown by half, or shrunk by a third. A group that
+    /// evicts does neither while its keys change, so it is also read again after a while, or when the size is taken
+    /// away.
+    fn holds(&self, bytes: u64, has_size: bool, now: Time) -> bool {
+        let is_outdated = self.had_size && (!has_size || self.at.plus_ms(REMEASURE_MS) <= now);
+        let is_as_large = (self.bytes - self.bytes / 3..=self.bytes + self.bytes / 2).contains(&bytes);
+        self.is_indivisible && is_as_large && !is_outdated
+    }
+}
+
+impl Default for Splits {
+    fn default() -> Self {
+        Self {
+            look_at: Time::NEVER,
+            reorder_at: Time(0),
+            measured: BTreeMap::new(),
+        }
+    }
+}
+
+impl Splits {
+    pub(crate) fn follow_ring(&mut self, site: &Site) {
+        let cluster = site.routing.ring().cluster();
+        self.measured.retain(|group, _| cluster.slot_group(*group).is_some());
+        let has_work = cluster.slot_groups().next().is_some() || cluster.wanted_by(POOL_ID).is_some();
+        self.look_at = if has_work { site.now.time } else { Time::NEVER };
+    }
+
+    pub(crate) fn on_median(&mut self, group: GroupId) {
+        self.measured.entry(group).and_modify(|measured| measured.why = None);
+    }
+
+    pub(crate) fn on_indivisible(&mut self, group: GroupId, why: Oversize) {
+        if let Some(measured) = self.measured.get_mut(&group) {
+            (measured.is_indivisible, measured.why) = (true, Some(why));
+        }
+    }
+}
+
+impl Groups {
+    /// Why a group of this size, which this node leads, stays above `group_bytes_max`.
+    pub(super) fn oversize(&self, id: GroupId, bytes: u64, site: &Site) -> Option<Oversize> {
+        let measured = self.splits.measured.get(&id).and_then(|measured| measured.why);
+        let has_no_room = site.routing.ring().cluster().slot_groups().count() >= GROUPS_MAX.into();
+        let why = measured.or(has_no_room.then_some(Oversize::TooManyGroups));
+        why.filter(|_| bytes > self.settings.group_bytes_max)
+    }
+
+    pub(super) fn look_after_splits(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        if now < self.splits.look_at {
+            return;
+        }
+        self.splits.look_at = now.next_multiple_of_ms(HEARTBEAT_MS);
+        self.resume_if_circumstances_change(site);
+        self.report_quiescence(site);
+        self.split_pool_if_large(site);
+        self.order_lost_splits(site);
+        let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
+        for (id, mapped) in cluster.slot_groups() {
+            let member = self.groups.get_mut(&id).and_then(|group| group.member.as_mut());
+            if let Some(GroupMember {
+                service: Some(service),
+                journal,
+                ..
+            }) = member
+            {
+                let is_replicated = service
+                    .filled_at
+                    .is_some_and(|index| is_at_all_replicas(index, journal, site));
+                let database = &mut service.database;
+                database.set_replicated(is_replicated);
+                let own_bytes = database
+                    .group_bytes()
+                    .map(|bytes| bytes.saturating_sub(database.kept_bytes()));
+                led.push((id, mapped.bucket, database.take_errands(), own_bytes));
+            }
+        }
+        // The first call founds a group, and any of its replicas may make that.
+        let is_founder = |group| {
+            let is_replica = part_of(group, site).is_some_and(|part| part.replicas.contains(&site.id));
+            is_replica && cluster.descriptor(group).is_none()
+        };
+        let splits = Vec::from_iter(cluster.splits());
+        let own = splits
+            .iter()
+            .filter(|(parent, ..)| self.term_led_in(*parent).is_some() || is_founder(*parent));
+        let own = Vec::from_iter(own.filter_map(|split| Some((cluster.bucket_of(split.0)?, *split))));
+        for (bucket, (parent, child, first)) in own {
+            let split = |map, moment| Routine::split(map, moment, parent.0, child.0, first);
+            self.begin_chore(Chore::Split(parent, child), bucket, site, split);
+        }
+        for (id, bucket, errands, bytes) in led {
+            self.run_errands(id, bucket, errands, site);
+            if let Some(bytes) =
+                bytes.filter(|_| splits.iter().all(|(parent, child, _)| ![*parent, *child].contains(&id)))
+            {
+                self.split_if_large(id, bucket, bytes, site);
+            }
+        }
+    }
+
+    fn run_errands(&mut self, id: GroupId, bucket: BucketId, errands: Vec<Errand>, site: &mut Site) {
+        for errand in errands {
+            let cluster = site.routing.ring().cluster();
+            let errand = without_lost_groups(errand, cluster);
+            let is_founded =
+                |child: &GroupId| cluster.bucket_of(*child) == Some(bucket) && cluster.descriptor(*child).is_some();
+            let children = cluster.splits().map(|(_, child, _)| child).filter(is_founded);
+            let children = Vec::from_iter(children.map(|child| child.0));
+            let chore = Chore::Errand(id, errand.clone());
+            let languages = self.settings.languages.only(language_of(bucket));
+            self.begin_chore(chore, bucket, site, |map, moment| {
+                Routine::errand(map, moment, languages, (id.0, children), errand)
+            });
+        }
+    }
+
+    /// A rescue of the cluster group can lose a split that the parent has made, so that no group serves its slots. The
+    /// cluster refuses the order if it is only this node that has not heard of the split.
+    fn order_lost_splits(&mut self, site: &Site) {
+        let cluster = site.routing.ring().cluster();
+        if site.now.time < self.splits.reorder_at || !cluster.has_feature(features::SPLIT_RECOVERY) {
+            return;
+        }
+        self.splits.reorder_at = site.now.time.plus_ms(REORDER_MS);
+        for (&group, state) in &mut self.groups {
+            let Some(own) = state.service().and_then(|service| service.database.group_slots()) else {
+                continue;
+            };
+            let is_parent = || cluster.splits().any(|(parent, ..)| parent == group);
+            match cluster.slot_group(group) {
+                Some(mapped) if mapped.is_serving && own.end < mapped.slots.end && !is_parent() => {
+                    self.proposals.push(Command::Split { group, first: own.end });
+                }
+                None if group == GroupId::of(POOL_ID) => self.proposals.extend(cluster.to_split_pool()),
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    /// The pool stays whole while it is small, which is faster.
+    fn split_pool_if_large(&mut self, site: &Site) {
+        let service = self
+            .groups
+            .get_mut(&GroupId::of(POOL_ID))
+            .and_then(|group| group.service());
+        let bytes = service.map_or(0, |service| service.database.estimated_bytes());
+        if bytes > self.settings.group_bytes_max / EARLY_SHARE {
+            self.proposals.extend(site.routing.ring().cluster().to_split_pool());
+        }
+    }
+
+    fn split_if_large(&mut self, id: GroupId, bucket: BucketId, bytes: u64, site: &mut Site) {
+        let (now, bytes_max, cluster) = (
+            site.now.time,
+            self.settings.group_bytes_max,
+            site.routing.ring().cluster(),
+        );
+        let has_size = site
+            .catalog
+            .bucket(bucket)
+            .is_some_and(|bucket| bucket.size.bytes_max > 0);
+        let is_news = |last: &Measurement| last.at.plus_ms(MEASURE_MS) <= now && !last.holds(bytes, has_size, now);
+        if bytes <= bytes_max / EARLY_SHARE || !self.splits.measured.get(&id).is_none_or(is_news) {
+            return;
+        }
+        let nodes = cluster.members().filter(|(_, member)| member.may_hold()).count();
+        let has_few = cluster.groups_of(bucket).count() < GROUPS_PER_NODE * nodes;
+        let is_restored = site.catalog.bucket(bucket).is_some_and(|bucket| bucket.is_hidden);
+        // Measuring reads all its records, which is in vain if the cluster would refuse the split.
+        let may_split = !is_restored && cluster.has_room_for_split(bucket);
+        if (bytes > bytes_max || has_few) && may_split && !self.routines.is_doing(&Chore::Measure(id)) {
+            // The operator goes on being told the last reason while the group is measured again.
+            let why = self.splits.measured.get(&id).and_then(|last| last.why);
+            let measurement = Measurement {
+                at: now,
+                bytes,
+                is_indivisible: false,
+                why,
+                had_size: has_size,
+            };
+            self.splits.measured.insert(id, measurement);
+            self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {
+                Routine::measure(map, moment, id.0)
+            });
+        }
+    }
+}
+
+/// At a leader: true if every node from which a rescue might found the group anew has this entry, with all records.
+fn is_at_all_replicas(index: u64, journal: &Journal, site: &Site) -> bool {
+    let Some(part) = part_of(journal.group, site) else {
+        return false;
+    };
+    let voters = journal.raft.voters().iter().map(|voter| voter.node);
+    let mut nodes = voters.chain(part.replicas.iter().copied()).chain(part.next_replicas());
+    nodes.all(|node| site.routing.ring().cluster().was_removed(node) || journal.raft.is_held_at(node, index))
+}
+
+/// A group that a rescue of the cluster group has lost will never answer.
+fn without_lost_groups(errand: Errand, cluster: &Cluster) -> Errand {
+    match errand {
+        Errand::Ask { txn, home } if cluster.has_lost(GroupId(home)) => Errand::Abort(txn),
+        Errand::Tell { txn, mut others } => {
+            others.retain(|other| !cluster.has_lost(GroupId(*other)));
+            Errand::Tell { txn, others }
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,117 @@
+//! Status views of a node's consistent buckets.
+
+use torc_txn::SweepBacklog;
+
+use crate::base::id::{BucketId, GroupId, NodeId};
+use crate::cluster::group_view::{GroupView, MemberView};
+use crate::consistent::group::BucketGroup;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::multi_raft::Groups;
+use crate::consistent::placement::part_of;
+use crate::model::bucket::Mode;
+use crate::site::Site;
+
+impl Groups {
+    #[must_use]
+    pub fn views(&self, site: &Site) -> Vec<GroupView> {
+        let buckets = site.catalog.iter().filter(|bucket| bucket.mode == Mode::Consistent);
+        let whole = buckets.filter(|bucket| bucket.groups == 0);
+        let of_split = site.routing.ring().cluster().slot_groups();
+        let all = whole.map(|bucket| (bucket.id, GroupId::of(bucket.id)));
+        let all = all.chain(of_split.map(|(id, group)| (group.bucket, id)));
+        let mut views = Vec::from_iter(all.map(|(bucket, id)| self.view(bucket, id, site)));
+        views.sort_by_key(|view| (view.bucket, view.slots.map(|slots| slots.first)));
+        views
+    }
+
+    /// About how many records this node has yet to get by snapshot transfers, to give for splits, and to clear out.
+    #[must_use]
+    pub(crate) fn records_left(&self, site: &Site) -> u64 {
+        let splits = site.routing.ring().cluster().splits();
+        let parents = splits.filter_map(|(parent, ..)| self.groups.get(&parent)?.member.as_ref()?.service.as_ref());
+        let of_splits = parents.map(|service| service.database.split_records_left());
+        let of_groups = self.groups.values().map(BucketGroup::records_left);
+        of_groups.chain(of_splits).fold(0, u64::saturating_add)
+    }
+
+    /// What the expiry sweep is behind with, in all groups that this node leads.
+    #[must_use]
+    pub(crate) fn sweep_backlog(&self) -> SweepBacklog {
+        let members = self.groups.values().filter_map(|group| group.member.as_ref());
+        let mut sum = SweepBacklog::default();
+        for service in members.filter_map(|member| member.service.as_ref()) {
+            let backlog = service.database.sweep_backlog();
+            sum.records = sum.records.saturating_add(backlog.records);
+            sum.lag_ms = sum.lag_ms.max(backlog.lag_ms);
+        }
+        sum
+    }
+
+    /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most
+    /// groups are sound.
+    pub(crate) fn unsound_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
+        let is_sound = |GroupMember { journal, .. }: &GroupMember| {
+            journal.lack.is_none() && journal.raft.voters().contains(&journal.member_id())
+        };
+        let unsound = (self.groups.iter()).filter(move |(_, group)| !group.member.as_ref().is_some_and(is_sound));
+        unsound.filter_map(|(id, _)| Some(self.view(site.routing.ring().cluster().bucket_of(*id)?, *id, site)))
+    }
+
+    fn view(&self, bucket: BucketId, id: GroupId, site: &Site) -> GroupView {
+        let mapped = site.routing.ring().cluster().slot_group(id);
+        let group = self.groups.get(&id);
+        let member = group.and_then(|group| group.member.as_ref());
+        let service = member.and_then(|member| member.service.as_ref());
+        let own = member
+            .map(|member| member.journal.raft.voters())
+            .filter(|voters| !voters.is_empty());
+        let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
+        let database = service.map(|service| &service.database);
+        let bytes = database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.kept_bytes())));
+        GroupView {
+            bucket,
+            id,
+            slots: mapped.map(|group| group.slots),
+            is_filling: mapped.is_some_and(|group| !group.is_serving),
+            is_founded: site.routing.ring().cluster().descriptor(id).is_some(),
+            replicas: part_of(id, site)
+                .map(|part| part.next_replicas().to_vec())
+                .unwrap_or_default(),
+            leader: group.and_then(|group| serving_leader(group, site)),
+            voters: voters.iter().map(|member_id| member_id.node).collect(),
+            copy: member.map(member_view),
+            calls: group.map_or(0, |group| group.calls.len()),
+            waiters: service.map_or(0, |service| service.queue.waiters()),
+            proposals: service.map_or(0, |service| service.proposals),
+            bytes,
+            oversize: bytes.and_then(|bytes| self.oversize(id, bytes, site)),
+            awaits_reconciling: database.is_some_and(torc_txn::Database::awaits_reconciling),
+            locks: service.map_or(0, |service| service.database.lock_count()),
+        }
+    }
+}
+
+fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
+    let (_, _, leader) = group.leader(site)?;
+    let lacks = match &group.member {
+        Some(member) if leader == site.id => member.journal.lack.is_some(),
+        Some(_) | None => group.census.leads_in_vain(leader, site.now.time),
+    };
+    (!lacks).then_some(leader)
+}
+
+fn member_view(GroupMember { journal, .. }: &GroupMember) -> MemberView {
+    MemberView {
+        era: journal.era,
+        term: journal.raft.term(),
+        last: journal.raft.last().index,
+        committed: journal.raft.committed(),
+        applied: journal.touched(),
+        stored: journal.stored(),
+        is_caught_up: journal.lack.is_none(),
+        is_voter: journal.raft.voters().contains(&journal.member_id()),
+        is_leading: journal.is_leading(),
+        is_quiescent: journal.raft.is_quiescent(),
+        log_bytes: journal.raft.bytes(),
+    }
+}

@@ -1,0 +1,41 @@
+//! Placement: looks up which bucket a Raft group holds, and on which nodes the ring puts the group.
+
+use std::collections::BTreeSet;
+
+use torc_txn::slots::slot_of;
+
+use crate::base::id::{BucketId, GroupId, Place};
+use crate::cluster::ring::Ring;
+use crate::cluster::{Part, SlotGroup};
+use crate::site::Site;
+
+/// The places whose replicas are the voters of a consistent bucket's groups, or of the one that has this key. There are
+/// none for any other bucket.
+#[must_use]
+pub fn places_of(ring: &Ring, bucket: BucketId, key: Option<&[u8]>) -> Vec<Place> {
+    let cluster = ring.cluster();
+    let has_key = |group: &SlotGroup| key.is_none_or(|key| group.is_serving && group.slots.contains(slot_of(key)));
+    let groups = cluster.all_groups_of(bucket).into_iter();
+    let groups = groups.filter(|id| cluster.slot_group(*id).is_none_or(has_key));
+    let places = groups.filter_map(|id| Some((cluster.place_of_group(id)?.partition, bucket)));
+    BTreeSet::from_iter(places).into_iter().collect()
+}
+
+/// The id of a group's records in the store. A node keeps only groups that have one: those that the ring places, and
+/// those whose logs pass [`can_read`].
+pub(super) fn bucket_of(group: GroupId) -> BucketId {
+    group.bucket().expect("the group holds a bucket")
+}
+
+pub(super) fn part_of(group: GroupId, site: &Site) -> Option<&Part> {
+    let cluster = site.routing.ring().cluster();
+    cluster.part(cluster.place_of_group(group)?)
+}
+
+/// True if this node can reach most of the group's replicas.
+pub(super) fn has_majority(group: GroupId, site: &Site) -> bool {
+    part_of(group, site).is_some_and(|part| {
+        let reachable = part.replicas.iter().filter(|replica| site.is_reachable(**replica));
+        2 * reachable.count() > part.replicas.len()
+    })
+}

@@ -1,0 +1,49 @@
+//! Log catch-up from disk: reads back entries that a lagging follower needs and whose data the leader has dropped from
+//! memory.
+
+use crate::base::id::Token;
+use crate::base::time::Time;
+use crate::consistent::raft_log::Journal;
+use crate::model::storage::{StoreOp, StoreReply};
+use crate::raft::{Entry, HEARTBEAT_MS};
+use crate::site::Site;
+
+#[derive(Debug, Default)]
+pub(crate) struct Loader {
+    /// The read that is under way, and after which entry it begins.
+    reading: Option<(Token, u64)>,
+    /// After a read has failed, the next one waits until then.
+    next_at: Time,
+}
+
+impl Loader {
+    /// Asks the store for the entries that a member is to get next.
+    pub(crate) fn go_on(&mut self, journal: &Journal, site: &mut Site) {
+        if self.reading.is_none()
+            && self.next_at <= site.now.time
+            && let Some((after, upto)) = journal.raft.to_load()
+        {
+            let group = journal.group;
+            self.reading = Some((site.ask_store(StoreOp::ReadLog { group, after, upto }), after));
+        }
+    }
+
+    /// True if this answer of the store is for the loader.
+    pub(crate) fn awaits(&self, token: Token) -> bool {
+        self.reading.is_some_and(|reading| reading.0 == token)
+    }
+
+    /// The store has answered.
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, journal: &mut Journal, site: &mut Site) {
+        let Some((_, after)) = self.reading.take() else { return };
+        let entries = match reply {
+            StoreReply::Entries(entries) => entries.iter().map_while(Entry::from_bytes).collect(),
+            _ => Vec::new(),
+        };
+        if !journal.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
+            // An unreadable entry is trimmed as soon as possible, and the member gets a snapshot transfer instead.
+            journal.unreadable = journal.unreadable.max(after + 1);
+            self.next_at = site.now.time.plus_ms(HEARTBEAT_MS);
+        }
+    }
+}

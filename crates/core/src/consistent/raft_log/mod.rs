@@ -1,0 +1,544 @@
+//! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
+//!
+//! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in
+//! batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may
+//! reach. A restart applies that batch again, which is harmless because entries hold complete records.
+
+mod apply;
+mod compaction;
+mod lack;
+pub(super) mod loader;
+mod time_notes;
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::{BucketId, GroupId, Token};
+use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
+use crate::base::packed::{self, Packed, structs};
+use crate::base::time::Time;
+use crate::consistent::budget::Share;
+use crate::consistent::placement::bucket_of;
+use crate::consistent::raft_log::lack::Lack;
+use crate::consistent::sending::say;
+use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
+use crate::protocol::consistent::{GroupMessage, Header};
+use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
+use crate::site::Site;
+
+pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
+
+const VERSION: u8 = 2;
+/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
+/// write is stored once.
+const GATHER_MS: u64 = 10;
+/// After so long they get a sync of their own, if no save has come to share one with.
+const APPLY_MS: u64 = 50;
+/// No group gets this old, in milliseconds.
+const TIME_MS_MAX: u64 = 1 << 48;
+
+/// What the head of the log holds.
+#[derive(Debug)]
+struct Notes {
+    head: Bytes,
+    member_since_boot: u64,
+    era: u64,
+    applied: u64,
+    time_ms: u64,
+    lack: Option<Lack>,
+}
+
+structs! {
+    Notes { head member_since_boot era applied time_ms lack }
+}
+
+/// What follows when the store has answered.
+#[derive(Clone, Copy, Debug)]
+enum Awaited {
+    MemberId,
+    Save(u64),
+    Nothing,
+}
+
+#[derive(Debug)]
+pub(crate) struct Journal {
+    pub group: GroupId,
+    /// The group descriptor under which the log is kept; 0 before there is one.
+    pub era: u64,
+    /// No boot with a lower number has used the member id.
+    pub member_since_boot: u64,
+    pub raft: Raft,
+    pub lack: Option<Lack>,
+    /// No entry is applied while a page of a snapshot transfer is in flight.
+    pub is_paused: bool,
+    /// No further commit is announced: a stale read runs, or is about to.
+    pub is_read: bool,
+    /// The disk is fast and has free space, and the node is not about to stop.
+    pub is_fit: bool,
+    /// No voter is alive but unreachable. If this member led, such a voter's clients would not be served.
+    pub reaches_all: bool,
+    /// The memory that it may take.
+    pub share: Share,
+    /// The last entry that could not be read back from the disk.
+    pub unreadable: u64,
+    /// How many records it has applied since the node's start.
+    pub applied_records: u64,
+    /// The leader was told that there is no memory for entries.
+    said_crowded: bool,
+    /// When it last stopped being quiescent.
+    pub resumed_at: Time,
+    /// Raft effects for the member to handle.
+    pub news: Vec<Effect>,
+    /// What the disk was asked to hold last. The records show no entry after `head.committed`.
+    head: Head,
+    last: u64,
+    /// The store was asked to apply all entries up to here.
+    applied: u64,
+    /// The store has applied all entries up to here.
+    stored: u64,
+    /// The bytes of the entries that a restart of the log has dropped, by the number of its save. They may wait in the
+    /// store's queue until that is answered.
+    discarded: VecDeque<(u64, u64)>,
+    /// Member id and era are durable. Until then the member sends nothing.
+    is_member: bool,
+    /// The group's time, and the moment at which it was that.
+    clock: (u64, Time),
+    /// See [`Header::shared`].
+    shared: u64,
+    awaited: FastMap<Token, Awaited>,
+    /// Commits in order, each with its last entry, and with its token until it is answered.
+    commits: VecDeque<(Option<Token>, u64)>,
+    /// When the head was last written, other than only to save the time.
+    written_at: Time,
+    time_saved_at: Time,
+    /// Since when committed entries wait for a head that announces their commit.
+    unannounced_since: Time,
+}
+
+impl Journal {
+    /// An empty log with a new member id.
+    pub(crate) fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
+        let head = Head {
+            member_id: draw_member_id(site),
+            ballot: Ballot::default(),
+            committed: 0,
+            start: Start::default(),
+        };
+        let mut journal = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
+        journal.era = era;
+        journal.write(Awaited::MemberId, &[], site);
+        journal
+    }
+
+    /// The log as the disk has it; `None` if it does not go on.
+    pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
+        let (notes, head, entries) = read(log)?;
+        let mut journal = Self {
+            era: notes.era,
+            member_since_boot: notes.member_since_boot.min(site.incarnation),
+            lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
+            applied: notes.applied,
+            stored: notes.applied,
+            is_member: true,
+            clock: (notes.time_ms, site.now.time),
+            ..Self::of(group, head, entries, site)?
+        };
+        journal.raft.unload(notes.applied, journal.head.start.at.index);
+        journal.tell_lack(site);
+        Some(journal)
+    }
+
+    fn of(group: GroupId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
+        let raft = raft_of(&head, entries, site)?;
+        Some(Self {
+            group,
+            era: 0,
+            member_since_boot: site.incarnation,
+            last: raft.last().index,
+            raft,
+            lack: None,
+            is_paused: false,
+            is_read: false,
+            is_fit: false,
+            reaches_all: true,
+            share: Share::default(),
+            unreadable: 0,
+            applied_records: 0,
+            said_crowded: false,
+            resumed_at: Time(0),
+            news: Vec::new(),
+            head,
+            applied: 0,
+            stored: 0,
+            discarded: VecDeque::new(),
+            is_member: false,
+            clock: (0, site.now.time),
+            shared: 0,
+            awaited: FastMap::default(),
+            commits: VecDeque::new(),
+            written_at: site.now.time,
+            time_saved_at: site.now.time,
+            unannounced_since: Time::NEVER,
+        })
+    }
+
+    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the
+    /// descriptor's voters.
+    pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
+        let (term, vote) = (self.head.ballot.term + 1, None);
+        // A rescue takes the records as they are: there are no others.
+        (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
+        let content = Content::Voters(voters);
+        self.begin_anew(&[Entry { term, content }], site);
+    }
+
+    /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised
+    /// nothing.
+    pub(crate) fn change_member_id(&mut self, site: &mut Site) {
+        (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
+        self.begin_anew(&[], site);
+    }
+
+    fn begin_anew(&mut self, more: &[Entry], site: &mut Site) {
+        let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
+        let entries = entries.chain(more).cloned().collect();
+        let unloaded = self.raft.unloaded();
+        self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
+        self.raft.unload(unloaded, self.head.start.at.index);
+        self.awaited.clear();
+        self.discarded.clear();
+        (self.is_member, self.shared) = (false, 0);
+        self.tell_lack(site);
+        self.write(Awaited::MemberId, more, site);
+    }
+
+    /// The bucket whose records the log changes.
+    pub(crate) fn bucket(&self) -> BucketId {
+        bucket_of(self.group)
+    }
+
+    pub(crate) fn member_id(&self) -> MemberId {
+        self.head.member_id
+    }
+
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_member
+    }
+
+    pub(crate) fn is_leading(&self) -> bool {
+        self.raft.leader() == Some(self.head.member_id)
+    }
+
+    /// True if another node has the records too.
+    pub(crate) fn has_others(&self) -> bool {
+        let voters = self.raft.voters();
+        voters.iter().any(|member_id| member_id.node != self.member_id().node)
+    }
+
+    pub(crate) fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    /// Reads of the store show all entries up to this one.
+    pub(crate) fn stored(&self) -> u64 {
+        self.stored
+    }
+
+    /// They show no entry after this one.
+    pub(crate) fn touched(&self) -> u64 {
+        self.head.committed
+    }
+
+    /// The group's time. At a follower it is never ahead of the leader's.
+    pub(crate) fn time_ms(&self, now: Time) -> u64 {
+        self.clock.0 + self.clock.1.ms_until(now)
+    }
+
+    /// Lets Raft do something, and does what follows from it.
+    pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+        self.resume(site);
+        let mut effects = Vec::new();
+        let result = action(&mut self.raft, site.now.time, &mut effects);
+        self.perform(effects, site);
+        result
+    }
+
+    /// Ends quiescence, if the member is quiescent.
+    #[inline]
+    pub(crate) fn resume(&mut self, site: &mut Site) {
+        if self.raft.is_quiescent() {
+            let mut effects = Vec::new();
+            self.raft.resume(site.now.time, &mut effects);
+            self.resumed_at = site.now.time;
+            self.perform(effects, site);
+        }
+    }
+
+    pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
+        self.resume(site);
+        let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        if let raft::Rpc::Append(append) = &mut message.rpc
+            && self.share.for_entries().is_full(self.held().unstored)
+            && !active(Mutant::IgnoresBackpressure)
+        {
+            append.drop_entries();
+        }
+        self.raft.on_backpressure(from, header.is_full);
+        self.raft.on(site.now.time, message, &mut effects);
+        if self.raft.leader() == Some(from) && self.raft.term() == term {
+            // The time may always go back. It goes forward only with a leader that knows all ttls in this log.
+            let is_level = self.raft.last().term == term;
+            let latest = if is_level {
+                TIME_MS_MAX
+            } else {
+                self.time_ms(site.now.time)
+            };
+            let keeps_own = active(Mutant::LogTimeIgnored)
+                || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
+            if !keeps_own {
+                self.clock = (header.time_ms.min(latest), site.now.time);
+            }
+            self.shared = header.shared;
+            self.raft.on_held(header.held);
+        }
+        self.perform(effects, site);
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
+        for effect in effects {
+            match effect {
+                Effect::Save(save) => self.save(save, site),
+                // This node had that member id before it lost its disk.
+                Effect::Send(message) if message.to.node == site.id => {}
+                Effect::Send(message) => {
+                    let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
+                    say(&[to], self.group, message, site);
+                }
+                Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
+                    self.clock = (site.now.wall.0, site.now.time)
+                }
+                Effect::Committed(_) | Effect::Leader(_) => {}
+                Effect::Confirmed(_) | Effect::Behind | Effect::Diverged | Effect::Replaced(_) => {
+                    self.news.push(effect)
+                }
+            }
+        }
+        if self.head.committed < self.raft.committed() {
+            self.unannounced_since = self.unannounced_since.min(site.now.time);
+        }
+    }
+
+    fn header(&mut self, site: &Site) -> Header {
+        self.said_crowded = self.is_crowded();
+        Header {
+            era: self.era,
+            time_ms: self.time_ms(site.now.time),
+            held: self.raft.held(),
+            shared: self.raft.shared().unwrap_or(0),
+            is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
+            is_full: site.health.space == DiskSpace::Gone || self.said_crowded,
+        }
+    }
+
+    fn save(&mut self, save: Save, site: &mut Site) {
+        if let Some(start) = save.start {
+            (self.applied, self.head.committed) = (start.at.index, start.at.index);
+            self.commits.push_back((None, start.at.index));
+            self.head.start = start;
+        }
+        (self.head.ballot, self.last) = (save.ballot, save.after);
+        self.write(Awaited::Save(save.number), &save.entries, site);
+    }
+
+    /// When `apply_announced` or `go_on` is due.
+    pub(crate) fn due(&self) -> Time {
+        if !self.is_member {
+            Time::NEVER
+        } else if self.owes_commit() {
+            self.written_at
+        } else {
+            let of_time = self.note_time_at().min(self.save_time_at());
+            self.raft.deadline().min(self.write_at()).min(of_time)
+        }
+    }
+
+    /// The last head announced a commit that the store was not asked for yet.
+    fn owes_commit(&self) -> bool {
+        self.applied < self.head.committed && !self.is_paused
+    }
+
+    /// Asks the store for that commit.
+    pub(crate) fn apply_announced(&mut self, site: &mut Site) {
+        if self.is_member && self.owes_commit() {
+            self.apply(self.head.committed, site);
+        }
+    }
+
+    fn is_held_back(&self) -> bool {
+        self.is_paused || (self.is_read && !active(Mutant::StaleReadMeetsCommit))
+    }
+
+    /// Keeps the records as they are until `end_read`; false while a commit that was announced is not stored yet.
+    pub(crate) fn begin_read(&mut self, site: &mut Site) -> bool {
+        self.is_read = true;
+        self.apply_announced(site);
+        self.stored == self.head.committed
+    }
+
+    /// True if committed entries have waited too long for their commit, or take too much memory.
+    pub(crate) fn is_overdue(&self, now: Time) -> bool {
+        now >= self.write_at() || self.is_crowded()
+    }
+
+    /// Entries that have waited long enough get their commit before the next read.
+    pub(crate) fn end_read(&mut self, site: &mut Site) {
+        self.is_read = false;
+        if self.is_member && site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    fn write_at(&self) -> Time {
+        let since = if self.is_held_back() {
+            Time::NEVER
+        } else {
+            self.unannounced_since
+        };
+        since.plus_ms(APPLY_MS)
+    }
+
+    /// Does what waits for time.
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
+        if site.now.time >= self.save_time_at() {
+            self.save_time(site);
+        }
+        if site.now.time < self.due() {
+            return;
+        }
+        self.act(site, |raft, now, out| raft.on_time(now, out));
+        if site.now.time >= self.note_time_at() {
+            self.note_time(site);
+        }
+        if site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Somebody waits for committed entries to be in the records.
+    pub(crate) fn apply_now(&mut self, site: &mut Site) {
+        self.apply_announced(site);
+        if self.applied < self.raft.committed() && !self.is_held_back() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Asks the disk to hold the head and these entries after the last one. The head announces the next commit.
+    fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
+        let (now, after) = (site.now.time, self.last);
+        self.last += entries.len() as u64;
+        let is_save = matches!(awaited, Awaited::Save(_));
+        let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
+        let upto = if is_gathering || self.is_held_back() {
+            self.applied
+        } else {
+            self.next_to_apply()
+        };
+        self.head.committed = self.head.committed.max(upto);
+        self.trim();
+        let notes = Notes {
+            head: self.head.to_bytes(),
+            member_since_boot: self.member_since_boot,
+            era: self.era,
+            applied: if active(Mutant::MarkerBeforeRecords) {
+                upto
+            } else {
+                self.applied
+            },
+            time_ms: self.time_ms(now),
+            lack: self.lack.clone(),
+        };
+        let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
+            group: self.group,
+            head: packed::to_bytes(VERSION, &notes),
+            snapshot: None,
+            start: self.head.start.at.index,
+            after,
+            entries: entries.iter().map(Entry::to_bytes).collect(),
+        })));
+        self.awaited.insert(token, awaited);
+        self.written_at = now;
+        // Clients wait for a save, so the commit waits for the next tick. The disk works meanwhile.
+        if upto > self.applied && !is_save {
+            self.apply(upto, site);
+        }
+        if upto >= self.raft.committed() {
+            self.unannounced_since = Time::NEVER;
+        }
+        token
+    }
+
+    /// Handles a reply of the store; true if the request was made here.
+    pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let of_commit = self
+            .commits
+            .iter_mut()
+            .find_map(|commit| commit.0.take_if(|asked| *asked == token));
+        let Some(awaited) = self.awaited.remove(&token).or(of_commit.map(|_| Awaited::Nothing)) else {
+            return false;
+        };
+        if !is_done {
+            site.on_commit_failed();
+            return true;
+        }
+        while let Some((_, upto)) = self.commits.pop_front_if(|commit| commit.0.is_none()) {
+            self.stored = upto;
+        }
+        match awaited {
+            Awaited::MemberId => self.is_member = true,
+            Awaited::Save(number) => {
+                self.discarded.retain(|(save, _)| *save > number);
+                self.act(site, |raft, now, out| raft.on_saved(now, number, out));
+            }
+            Awaited::Nothing => {}
+        }
+        true
+    }
+}
+
+/// A leader addresses member id 0 when it does not know a node's member id, so no member gets that id.
+fn draw_member_id(site: &mut Site) -> MemberId {
+    let (node, number) = (site.id, site.random.next_u64() | 1);
+    let number = if active(Mutant::MemberIdReused) { 1 } else { number };
+    MemberId { node, number }
+}
+
+/// True if head and entries are as this release writes them.
+pub(crate) fn can_read(log: &GroupLog) -> bool {
+    read(log).is_some()
+}
+
+/// The last entry that is in the records for certain.
+pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
+    packed::from_bytes(VERSION, &log.head).map(|notes: Notes| notes.applied)
+}
+
+fn read(log: &GroupLog) -> Option<(Notes, Head, Vec<Entry>)> {
+    let notes: Notes = packed::from_bytes(VERSION, &log.head)?;
+    let head = Head::from_bytes(&notes.head)?;
+    let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
+    Some((notes, head, entries))
+}
+
+fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
+    let stored = Stored {
+        ballot: head.ballot,
+        start: head.start.clone(),
+        entries,
+        applied: head.committed,
+        copying: None,
+    };
+    Raft::new(head.member_id, stored, site.random.next_u64(), site.now.time)
+}

@@ -1,0 +1,61 @@
+//! Keeps the time of an idle group on its members' disks. So a leader change, or a restart of all members, delays
+//! expiries by about [`NOTE_TIME_MS`] at most.
+
+use bytes::Bytes;
+
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::raft_log::{Awaited, Journal};
+use crate::site::Site;
+
+/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
+/// that has missed it can't be elected with an older time.
+const NOTE_TIME_MS: u64 = 10_000;
+/// The same in a quiescent group. Its members save the time by themselves meanwhile, and it resumes if one goes away.
+pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
+
+impl Journal {
+    pub(super) fn note_time_at(&self) -> Time {
+        if !self.may_note_time() {
+            Time::NEVER
+        } else if self.raft.is_quiescent() {
+            shared_moment(self.written_at.plus_ms(QUIESCENT_NOTE_TIME_MS))
+        } else {
+            shared_moment(self.written_at.plus_ms(NOTE_TIME_MS))
+        }
+    }
+
+    /// Reads wait for the last entry. So none is added that full disks could keep from being committed.
+    fn may_note_time(&self) -> bool {
+        self.is_fit && self.raft.may_propose() && self.raft.has_room()
+    }
+
+    /// A leader logs an empty entry.
+    pub(crate) fn note_time(&mut self, site: &mut Site) {
+        if self.may_note_time() {
+            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
+            proposed.expect("it may propose");
+        }
+    }
+
+    pub(super) fn save_time_at(&self) -> Time {
+        if self.raft.is_quiescent() && self.is_fit && !active(Mutant::QuiescentTimeUnsaved) {
+            shared_moment(self.written_at.max(self.time_saved_at).plus_ms(NOTE_TIME_MS))
+        } else {
+            Time::NEVER
+        }
+    }
+
+    /// A quiescent member writes its head, which has the time. That resumes nobody, and puts off no entry.
+    pub(super) fn save_time(&mut self, site: &mut Site) {
+        let written_at = self.written_at;
+        self.write(Awaited::Nothing, &[], site);
+        (self.written_at, self.time_saved_at) = (written_at, site.now.time);
+    }
+}
+
+/// The last moment up to `latest` at which idle groups write. They share their syncs.
+fn shared_moment(latest: Time) -> Time {
+    let step_us = NOTE_TIME_MS * 1_000 / 4;
+    Time(latest.0 - latest.0 % step_us)
+}

@@ -1,0 +1,249 @@
+//! Stale reads: a follower runs read-only jobs on its own records, with bounded staleness and without contacting the
+//! leader.
+//!
+//! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its
+//! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
+//! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
+
+use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, Languages, Moment, Step};
+
+use crate::base::id::Token;
+use crate::base::limits::{JOB_MS_MAX, STALE_MS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::calls::Calls;
+use crate::consistent::job_context::{database_of, moment};
+use crate::consistent::raft_log::Journal;
+use crate::consistent::reads::stalls::Stalls;
+use crate::consistent::records;
+use crate::consistent::settings::TURN_STEPS;
+use crate::model::key::RecordKey;
+use crate::model::outcome::Answered;
+use crate::model::storage::{StoreError, StoreReply};
+use crate::protocol::consistent::Answer;
+use crate::raft::PATIENCE_MS;
+use crate::site::Site;
+
+#[derive(Debug)]
+struct Running {
+    call: CallId,
+    deadline: Time,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Ready(Given),
+    Getting(Token, RecordKey),
+    Scanning(Token, Direction),
+    /// The store could not read something.
+    Failed,
+}
+
+#[derive(Debug)]
+pub(crate) struct StaleReader {
+    /// The records are recent enough until then.
+    serves_until: Time,
+    /// A leader's commit index that the records have yet to reach, and `serves_until` once they have.
+    goal: Option<(u64, Time)>,
+    stalls: Stalls,
+    /// With the entry that it has read the root at.
+    database: Option<(u64, Database)>,
+    running: Option<Running>,
+    steps_left: usize,
+}
+
+impl StaleReader {
+    /// It serves once it has heard a leader.
+    pub(crate) fn new(journal: &mut Journal) -> Self {
+        journal.is_read = false;
+        Self {
+            serves_until: Time(0),
+            goal: None,
+            stalls: Stalls::default(),
+            database: None,
+            running: None,
+            steps_left: TURN_STEPS,
+        }
+    }
+
+    /// A message of the leader says how far the log is committed.
+    pub(crate) fn on_leader_commit(&mut self, index: u64, now: Time) {
+        self.aim_at(index, now.plus_ms(STALE_MS_MAX), now);
+    }
+
+    /// This member leads. It may have lost its majority as long ago as a leader waits before it steps down.
+    pub(crate) fn on_own_commit(&mut self, index: u64, now: Time) {
+        self.aim_at(index, now.plus_ms(STALE_MS_MAX - PATIENCE_MS), now);
+    }
+
+    /// This member is quiescent, and so was its leader at this time. Their logs were equal, and all stored.
+    pub(crate) fn on_quiescent(&mut self, at: Time) {
+        self.serves_until = self.serves_until.max(at.plus_ms(STALE_MS_MAX));
+    }
+
+    fn aim_at(&mut self, index: u64, until: Time, now: Time) {
+        self.stalls.note_awake(now);
+        // Under steady writes the records never reach the newest index, so an older goal stays while it is of use.
+        if !self.stalls.is_in_doubt(now) && self.goal.is_none_or(|(_, until)| until <= now) {
+            self.goal = Some((index, until));
+        }
+    }
+
+    /// True if stale reads run here. A leader runs them like all reads.
+    pub(crate) fn serves(&self, journal: &Journal, now: Time) -> bool {
+        let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
+        let is_caught_up = journal.lack.is_none() || active(Mutant::StaleWhileLacking);
+        // Reads hold up the log, so a follower that lags leaves them to the leader.
+        let keeps_up = self.running.is_some() || !journal.is_overdue(now);
+        is_recent && is_caught_up && keeps_up && journal.is_member() && !journal.is_leading()
+    }
+
+    /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.
+    pub(crate) fn run(
+        &mut self,
+        calls: &mut Calls,
+        journal: &mut Journal,
+        languages: &Languages,
+        n: u8,
+        site: &mut Site,
+    ) {
+        self.stalls.note_awake(site.now.time);
+        if journal.raft.is_quiescent() {
+            // A leader that resumes sends heartbeats before it knows whether it still has a majority.
+            self.stalls.begin();
+        }
+        if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
+            self.serves_until = until;
+        }
+        while self.steps_left > 0 && (self.running.is_some() || calls.next_local().is_some()) {
+            if !self.serves(journal, site.now.time) {
+                (self.running, self.database) = (None, None);
+                calls.send_local_to_leader();
+                break;
+            }
+            if self.running.is_none() && !self.begin(calls, journal, languages, site) {
+                return;
+            }
+            let (Some(running), Some((_, database))) = (&mut self.running, &mut self.database) else {
+                unreachable!("a job runs in a database");
+            };
+            let mut given = match &mut running.state {
+                State::Ready(given) => std::mem::take(given),
+                State::Getting(..) | State::Scanning(..) => return,
+                State::Failed => {
+                    self.give_up(calls);
+                    journal.end_read(site);
+                    continue;
+                }
+            };
+            if site.now.time >= running.deadline {
+                (given, running.deadline) = (Given::Nothing, Time::NEVER);
+                database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
+            }
+            self.steps_left -= 1;
+            match database.go_on(given) {
+                Step::Get(name) => {
+                    let key = records::key_of(journal.bucket(), &name);
+                    running.state = State::Getting(records::get(key.clone(), site), key);
+                }
+                Step::Scan(range) => {
+                    self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
+                    let token = records::scan_names(journal.bucket(), &range, site);
+                    running.state = State::Scanning(token, range.direction);
+                }
+                Step::Pause => self.steps_left = 0,
+                Step::Done(done) => {
+                    self.end(done, calls, n, site);
+                    journal.end_read(site);
+                }
+            }
+        }
+        if self.running.is_none() && journal.is_read {
+            journal.end_read(site);
+        }
+    }
+
+    /// False if no job can begin now.
+    fn begin(&mut self, calls: &mut Calls, journal: &mut Journal, languages: &Languages, site: &mut Site) -> bool {
+        if !journal.begin_read(site) {
+            return false;
+        }
+        let (Some(moment), Some((call, job))) = (moment(journal, site), calls.next_local()) else {
+            calls.send_local_to_leader();
+            journal.end_read(site);
+            return false;
+        };
+        self.database.take_if(|(index, _)| *index != journal.stored());
+        let open = || (journal.stored(), database_of(journal, languages, site));
+        let moment = Moment {
+            keeps_expired: !active(Mutant::StaleReadExpires),
+            ..moment
+        };
+        self.database.get_or_insert_with(open).1.begin(call, job, moment);
+        self.running = Some(Running {
+            call,
+            deadline: site.now.time.plus_ms(JOB_MS_MAX),
+            state: State::Ready(Given::Nothing),
+        });
+        true
+    }
+
+    fn end(&mut self, done: Done, calls: &mut Calls, n: u8, site: &mut Site) {
+        let is_pure = (done.writes.is_empty() && done.published.is_empty()) || active(Mutant::StaleReadExpires);
+        match (done.ending, &self.running) {
+            (Ending::Answered(replies), Some(running)) if is_pure => {
+                let answered = Answered {
+                    answered: 1,
+                    n,
+                    ..Answered::default()
+                };
+                calls.on_answer(running.call, Answer::Done(replies), answered, site);
+                site.stats.stale_reads += 1;
+                self.running = None;
+            }
+            _ => self.give_up(calls),
+        }
+    }
+
+    /// Leaves the job that runs to the leader. The database may remember what the job wrote, so it goes too.
+    fn give_up(&mut self, calls: &mut Calls) {
+        self.database = None;
+        if let Some(running) = self.running.take() {
+            calls.send_to_leader(running.call);
+        }
+    }
+
+    /// True if the job that runs waits for this answer of the store.
+    pub(crate) fn awaits(&self, token: Token) -> bool {
+        let state = self.running.as_ref().map(|running| &running.state);
+        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
+    }
+
+    /// The store has answered the job that runs.
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
+        let Some(running) = &mut self.running else { return };
+        let given = match (&running.state, reply) {
+            (_, StoreReply::Record(record)) => Some(Given::Record(record.as_deref().map(records::value_of))),
+            (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
+                site.note_damage(key);
+                None
+            }
+            (State::Scanning(_, direction), reply) => records::checked_page_in(reply, site)
+                .filter(|page| page.damaged.is_empty())
+                .map(|page| Given::Page(records::named(&page, *direction))),
+            (State::Getting(..) | State::Ready(_) | State::Failed, _) => None,
+        };
+        running.state = given.map_or(State::Failed, State::Ready);
+    }
+
+    /// The node's turn ends, and the next one has its own share of work.
+    pub(crate) fn end_turn(&mut self) {
+        self.steps_left = TURN_STEPS;
+    }
+
+    /// When the next turn is to end.
+    pub(crate) fn due(&self, now: Time) -> Time {
+        if self.steps_left == 0 { now } else { Time::NEVER }
+    }
+}

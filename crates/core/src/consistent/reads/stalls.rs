@@ -1,0 +1,42 @@
+//! Notices that the process has stood still. Afterwards messages may have waited in the sockets, and a leader may be
+//! deposed without knowing it, so for a while they prove nothing about the present.
+
+use crate::base::time::Time;
+use crate::raft::{HEARTBEAT_MS, PATIENCE_MS};
+
+/// There is an event with each heartbeat. A gap this long is a stall, in milliseconds.
+const STALL_MS: u64 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct Stalls {
+    /// When the last event was.
+    awake_at: Time,
+    doubts_until: Time,
+}
+
+impl Default for Stalls {
+    fn default() -> Self {
+        Self {
+            awake_at: Time::NEVER,
+            doubts_until: Time(0),
+        }
+    }
+}
+
+impl Stalls {
+    /// To be called with each event.
+    pub(crate) fn note_awake(&mut self, now: Time) {
+        if std::mem::replace(&mut self.awake_at, now).ms_until(now) > STALL_MS {
+            self.doubts_until = now.plus_ms(PATIENCE_MS + HEARTBEAT_MS);
+        }
+    }
+
+    /// The time until the next event counts as a stall, however short it is.
+    pub(crate) fn begin(&mut self) {
+        self.awake_at = Time(0);
+    }
+
+    pub(crate) fn is_in_doubt(&self, now: Time) -> bool {
+        now < self.doubts_until
+    }
+}

@@ -1,0 +1,28 @@
+//! Sends messages to other nodes: those about one Raft group, and those that clients publish with `PUBLISH`.
+
+use bytes::Bytes;
+
+use crate::base::id::{GroupId, NodeId};
+use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
+use crate::protocol::message::Message;
+use crate::site::Site;
+
+pub(super) fn say(to: &[NodeId], group: GroupId, message: GroupMessage, site: &mut Site) {
+    if !to.is_empty() {
+        site.send(
+            to,
+            Message::Consistent(ConsistentMessage::Group(group, Box::new(message))),
+        );
+    }
+}
+
+/// Passes a message for subscribers to all other nodes, at most once.
+pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
+    let peers: Vec<NodeId> = site.peers.up().collect();
+    if !peers.is_empty() {
+        site.send(
+            &peers,
+            Message::Consistent(ConsistentMessage::Published(channel, message)),
+        );
+    }
+}

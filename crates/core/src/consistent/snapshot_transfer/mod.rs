@@ -1,0 +1,463 @@
+//! Snapshot transfer: a member pulls the records that it lacks from other members, page by page, and serves their
+//! pulls.
+//!
+//! The member pauses applying entries, and requests a page that reflects at least those that it has applied. The page
+//! replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it
+//! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
+//! entries, since its log is intact.
+
+mod digests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_txn::Progress;
+
+use crate::base::features;
+use crate::base::id::{NodeId, Token};
+use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::raft_log::Journal;
+use crate::consistent::records;
+use crate::consistent::sending::say;
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
+use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
+use crate::protocol::work::Work;
+use crate::raft::Lag;
+use crate::site::Site;
+use crate::site::background::{microseconds_at, page_at};
+
+/// A page that has not arrived after this many milliseconds is requested from another member.
+const LOST_MS: u64 = 2_000;
+/// The pause after an attempt that failed, in milliseconds.
+const RETRY_MS: u64 = 100;
+/// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
+const CROWDED_MS: u64 = 20;
+/// A pull waits at most so many milliseconds for the source's pace. Its sender applies no entries meanwhile.
+const GIVE_MS_MAX: u64 = 250;
+/// Records that are only compared count so many times less for the pace.
+const EQUAL_SHARE: u64 = 8;
+/// The most records of a page beside busy writers.
+const PAGE_RECORDS_MAX: u32 = 8 * STEP_RECORDS_MAX;
+
+/// The progress of the next page.
+#[derive(Debug)]
+enum State {
+    Resting {
+        until: Time,
+    },
+    /// It reads what it has, for the [`digests`].
+    Reading(Token),
+    Asked {
+        source: NodeId,
+        nonce: u64,
+        asked_at: Time,
+        until: Time,
+        own: Vec<(Bytes, Bytes)>,
+    },
+    /// It is here. The member's own records are read once the store has all that was applied.
+    Comparing {
+        page: Pulled,
+        /// So many of its records have come from the other member. The rest were equal.
+        sent: usize,
+        token: Option<Token>,
+    },
+    /// The next one is asked for when this commit of so many bytes is answered, and not before this time.
+    Writing(Token, Time, u64),
+}
+
+/// Another member's pull.
+#[derive(Debug)]
+struct Giving {
+    pull: Pull,
+    digests: Bytes,
+    /// It waits for this node's pace until then.
+    due: Option<Time>,
+    /// The scan and when it began.
+    reading: Option<(Token, Time)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SnapshotTransfer {
+    state: State,
+    /// Attempts that failed. Each moves on to the next voter.
+    failures: usize,
+    pulls: BTreeMap<NodeId, Giving>,
+    /// When the last page was read, and [`Journal::applied_records`] then.
+    last_read: Option<(Time, u64)>,
+    page_began_at: Time,
+    progress: Progress,
+}
+
+impl SnapshotTransfer {
+    /// Nothing is under way.
+    pub(crate) fn new(journal: &mut Journal) -> Self {
+        journal.is_paused = false;
+        Self {
+            state: State::Resting { until: Time(0) },
+            failures: 0,
+            pulls: BTreeMap::new(),
+            last_read: None,
+            page_began_at: Time(0),
+            progress: Progress::default(),
+        }
+    }
+
+    /// What the journal lacks has changed. A page that is being written is still awaited, since reads may not show it.
+    pub(crate) fn begin_again(&mut self, journal: &mut Journal) {
+        let before = std::mem::replace(self, Self::new(journal));
+        if matches!(before.state, State::Writing(..)) {
+            self.state = before.state;
+        }
+    }
+
+    /// Takes the next step, if the journal lacks records.
+    pub(crate) fn go_on(&mut self, journal: &mut Journal, site: &mut Site) {
+        self.give(journal, site);
+        let Some(lack) = &journal.lack else { return };
+        match &mut self.state {
+            State::Resting { .. } if lack.next >= lack.end => {
+                if journal.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
+                    journal.end_lack(site);
+                }
+            }
+            State::Resting { until } if *until <= site.now.time => self.begin_page(journal, site),
+            State::Asked { until, .. } if *until <= site.now.time => self.retry(journal, site),
+            State::Comparing {
+                page,
+                token: token @ None,
+                ..
+            } if journal.stored() == journal.applied() => {
+                let range = (lack.next.clone(), page.end.clone());
+                let records = page
+                    .records
+                    .len()
+                    .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
+                *token = Some(records::scan(journal.bucket(), range, 2 * records as u32, site));
+            }
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
+            State::Reading(_) | State::Writing(..) => {}
+        }
+    }
+
+    /// The memory that the next page takes, or may take.
+    pub(crate) fn bytes(&self) -> u64 {
+        match self.state {
+            State::Resting { .. } => 0,
+            State::Asked { ref own, .. } if !own.is_empty() => 2 * PULL_BYTES_MAX as u64,
+            State::Reading(_) | State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
+            State::Writing(.., bytes) => bytes,
+        }
+    }
+
+    /// An estimate.
+    pub(crate) fn records_left(&self, journal: &Journal) -> u64 {
+        let lack = journal.lack.as_ref().filter(|lack| lack.next < lack.end);
+        lack.map_or(0, |_| self.progress.records_left().max(1))
+    }
+
+    /// When `go_on` is due.
+    pub(crate) fn due(&self, journal: &Journal) -> Time {
+        let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
+        let own = match self.state {
+            State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
+            _ => Time::NEVER,
+        };
+        self.pulls.values().filter_map(|giving| giving.due).fold(own, Time::min)
+    }
+
+    fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
+        // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace. A few long
+        // transfers keep the debt up for hours, so one more begins now and then all the same.
+        let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
+        let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
+        let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
+        if !journal.share.for_pages().admits(0) || must_wait {
+            let until = now.plus_ms(CROWDED_MS);
+            self.state = State::Resting { until };
+            return;
+        }
+        journal.apply_now(site);
+        if journal.applied() < journal.raft.committed() {
+            return;
+        }
+        self.page_began_at = now;
+        if is_first {
+            site.snapshot_began_at = now;
+        }
+        let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
+        match journal.lack.as_ref().filter(|_| may_compare) {
+            Some(lack) => {
+                let range = (lack.next.clone(), lack.end.clone());
+                let records_max = page_records(&mut self.last_read, journal, site);
+                self.state = State::Reading(records::scan(journal.bucket(), range, records_max, site));
+            }
+            None => self.ask(None, journal, site),
+        }
+    }
+
+    /// `own` is the next page of the member's own records, however old.
+    fn ask(&mut self, own: Option<ScanPage>, journal: &mut Journal, site: &mut Site) {
+        let own = own.filter(|page| !page.records.is_empty());
+        let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
+        let voters = journal.raft.voters().iter().map(|member_id| member_id.node);
+        let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
+        let can_go_on = !sources.is_empty() && site.health.space != DiskSpace::Gone;
+        let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {
+            return self.retry(journal, site);
+        };
+        let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
+        let pull = Pull {
+            era: journal.era,
+            nonce,
+            start: lack.next.clone(),
+            end: own_end.unwrap_or_else(|| lack.end.clone()),
+            at_least: journal.applied(),
+        };
+        let message = match own.is_empty() {
+            true => GroupMessage::Pull(pull),
+            false => GroupMessage::Compare(pull, digests::of(nonce, &own)),
+        };
+        let source = sources[self.failures % sources.len()];
+        say(&[source], journal.group, message, site);
+        journal.is_paused = !active(Mutant::AppliesDuringPull);
+        self.state = State::Asked {
+            source,
+            nonce,
+            asked_at: site.now.time,
+            until,
+            own,
+        };
+    }
+
+    /// The link to a node lags. A page that was recently asked of it may be what arrives.
+    pub(crate) fn on_lag(&mut self, node: NodeId, lag: Lag, now: Time) {
+        if let State::Asked {
+            source,
+            asked_at,
+            until,
+            ..
+        } = &mut self.state
+            && *source == node
+            && matches!(lag, Lag::Inbound { excuses_since } if *asked_at >= excuses_since)
+            && !active(Mutant::SlowPageGivenUp)
+        {
+            *until = now.plus_ms(LOST_MS);
+        }
+    }
+
+    fn retry(&mut self, journal: &mut Journal, site: &Site) {
+        self.failures += 1;
+        let until = site.now.time.plus_ms(RETRY_MS);
+        (self.state, journal.is_paused) = (State::Resting { until }, false);
+    }
+
+    /// Another member requests a page. Records that this one lacks are never sent.
+    pub(crate) fn on_pull(&mut self, from: NodeId, mut pull: Pull, digests: Bytes, journal: &Journal, site: &mut Site) {
+        if let Some(lack) = journal
+            .lack
+            .as_ref()
+            .filter(|lack| pull.start < lack.end && !active(Mutant::GivesWhatItLacks))
+        {
+            pull.end = pull.end.min(lack.start.clone());
+        }
+        let (first, end) = records::bounds(journal.bucket());
+        let is_sound = first <= pull.start
+            && pull.start < pull.end
+            && pull.end <= end
+            && is_short(&pull.start)
+            && is_short(&pull.end)
+            && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
+        let is_reading = self.pulls.get(&from).is_some_and(|giving| giving.reading.is_some());
+        if is_sound && pull.era == journal.era && !is_reading {
+            let giving = Giving {
+                pull,
+                digests,
+                due: Some(site.snapshots_given_until).filter(|_| !active(Mutant::SnapshotSourceNotSpared)),
+                reading: None,
+            };
+            self.pulls.insert(from, giving);
+        } else {
+            say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
+        }
+    }
+
+    fn give(&mut self, journal: &mut Journal, site: &mut Site) {
+        let now = site.now.time;
+        for giving in self.pulls.values_mut() {
+            giving.due.take_if(|due| *due <= now);
+            if giving.due.is_some() || giving.reading.is_some() {
+                continue;
+            }
+            let Giving {
+                pull, digests, reading, ..
+            } = giving;
+            if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
+                let range = (pull.start.clone(), pull.end.clone());
+                // The asking member has chosen a range for the records of which it sends digests.
+                let records_max = page_records(&mut self.last_read, journal, site);
+                let records_max = records_max.max(digests.len() as u32 / 8);
+                *reading = Some((records::scan(journal.bucket(), range, records_max, site), now));
+            } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
+                journal.apply_now(site);
+            }
+        }
+    }
+
+    /// A page has come, or a refusal. `bits` name the member's own records that belong to it.
+    pub(crate) fn on_pulled(
+        &mut self,
+        answered: u64,
+        page: Option<Pulled>,
+        bits: &[u8],
+        journal: &mut Journal,
+        site: &Site,
+    ) {
+        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &journal.lack) else {
+            return;
+        };
+        match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
+            _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
+            Some(mut page) => {
+                let sent = page.records.len();
+                page.records.extend(digests::known(std::mem::take(own), bits));
+                // The member's own records follow those that were sent, and the root must come before any key.
+                let mut in_order = Vec::from_iter(&page.records);
+                in_order.sort_by_key(|(name, _)| name);
+                (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
+                self.state = State::Comparing {
+                    page,
+                    sent,
+                    token: None,
+                };
+            }
+            None => self.retry(journal, site),
+        }
+    }
+
+    /// Handles a reply of the store, or returns it if the request was not made here.
+    pub(crate) fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        journal: &mut Journal,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
+        let is_read = |giving: &Giving| giving.reading.is_some_and(|(asked, _)| asked == token);
+        if let Some((to, giving)) = self.pulls.extract_if(.., |_, giving| is_read(giving)).next() {
+            let Giving {
+                pull, digests, reading, ..
+            } = giving;
+            // Damaged records of the only replica are lost. The rest must still be replicated.
+            let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
+            let page = records::checked_page_in(reply, site).filter(is_given);
+            page.iter()
+                .flat_map(|page| &page.damaged)
+                .for_each(|key| site.note_only_copy_replaced(key));
+            let page = page.map(|page| Pulled {
+                records: records::of_page(&page),
+                end: page.next.unwrap_or(pull.end),
+                at_most: journal.touched(),
+            });
+            if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
+                pay_for_giving(length_of(&page.records), began_at, site);
+            }
+            let message = match page {
+                Some(mut page) if !digests.is_empty() => {
+                    let bits = digests::remove_known(pull.nonce, &digests, &mut page.records);
+                    GroupMessage::Compared(pull.nonce, page, bits)
+                }
+                page => GroupMessage::Pulled(pull.nonce, page),
+            };
+            say(&[to], journal.group, message, site);
+            return None;
+        }
+        match &self.state {
+            State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), journal, site),
+            State::Comparing {
+                page,
+                sent,
+                token: asked,
+            } if *asked == Some(token) => match records::page_in(reply, site) {
+                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, journal, site),
+                None => self.retry(journal, site),
+            },
+            State::Writing(asked, until, _) if *asked == token => {
+                if reply != StoreReply::Done {
+                    site.on_commit_failed();
+                }
+                self.state = State::Resting { until: *until };
+            }
+            _ => return Some(reply),
+        }
+        None
+    }
+}
+
+/// All groups of a source share the rate that its clients leave. An operator's ceiling is for the member that pulls.
+/// No pull waits longer than [`GIVE_MS_MAX`], so each group gets a page in that time, even beyond the rate.
+fn pay_for_giving(bytes: u64, began_at: Time, site: &mut Site) {
+    let pause_us = microseconds_at(site.background.transfers.share(), bytes);
+    let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
+    site.snapshots_given_until = until.min(site.now.time.plus_ms(GIVE_MS_MAX));
+}
+
+fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
+    records
+        .iter()
+        .map(|(name, value)| (name.len() + value.len()) as u64)
+        .sum()
+}
+
+/// The size of the next page: what the clients can bear. But each page waits behind their entries, so enough writers
+/// would outrun that. It has twice the records that were applied since the last one, unless that was long ago.
+fn page_records(last_read: &mut Option<(Time, u64)>, journal: &Journal, site: &Site) -> u32 {
+    let last = last_read.replace((site.now.time, journal.applied_records));
+    let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
+    let applied = recent.map_or(0, |(_, before)| journal.applied_records - before);
+    let (bearable, _) = page_at(site.background.transfers.share(), STEP_RECORDS_MAX, PULL_BYTES_MAX);
+    // A member of release 0.3.0 refuses the digests of a longer page.
+    let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
+    let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
+    (2 * applied).clamp(bearable.into(), records_max.into()) as u32
+}
+
+/// True if the store accepts a range bound of this length.
+fn is_short(bound: &[u8]) -> bool {
+    bound.len() <= RecordKey::BYTES_MAX
+}
+
+/// Makes the member's own records equal to a page, as far as both were read.
+fn replace(
+    own: ScanPage,
+    (page, sent): (&Pulled, usize),
+    began_at: Time,
+    journal: &mut Journal,
+    site: &mut Site,
+) -> State {
+    let bucket = journal.bucket();
+    let lack = journal.lack.as_mut().expect("a page was asked for");
+    let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+    let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
+    let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
+    for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
+        changes.insert(records::key_of(bucket, name), Some(value.clone()));
+    }
+    changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
+    for (key, record) in own.records.into_iter().filter(|_| !active(Mutant::NotEmptied)) {
+        if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
+            changes.remove(&key);
+        }
+    }
+    (lack.next, lack.upto, journal.is_paused) = (range.end, lack.upto.max(page.at_most), false);
+    site.stats.copied_bytes += bytes;
+    let pause_us = site
+        .background
+        .pace(Work::Transfers)
+        .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
+    let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
+    site.snapshots_paid_until = until;
+    State::Writing(records::commit(changes, true, site), until, bytes)
+}
