@@ -9,14 +9,17 @@
 pub mod access;
 pub mod available;
 pub mod base;
+pub mod client_registry;
 pub mod cluster;
 pub mod consistent;
 pub mod gossip;
 pub mod metadata;
 pub mod model;
 pub mod node;
-pub mod presence;
+mod old_paths;
 pub mod protocol;
 pub mod raft;
 pub mod recovery;
 pub mod site;
+
+pub use self::old_paths::*;

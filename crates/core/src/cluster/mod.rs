@@ -14,6 +14,7 @@ mod descriptors;
 mod founding;
 pub mod group_view;
 pub mod handshake;
+mod liveness_view;
 mod machines;
 mod members;
 mod pairs;
@@ -32,7 +33,6 @@ pub mod scaling;
 mod securing;
 pub(crate) mod snapshot;
 mod splits;
-mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
 mod voters;
@@ -50,6 +50,7 @@ pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 pub(crate) use crate::cluster::descriptors::GroupDescriptor;
+pub use crate::cluster::liveness_view::{Needed, Survey};
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Part, Replicas, Stage};
@@ -63,7 +64,6 @@ pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
 pub(crate) use crate::cluster::snapshot::drawn_member_id;
 pub use crate::cluster::splits::SlotGroup;
-pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

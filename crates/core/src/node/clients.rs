@@ -9,12 +9,12 @@ use super::Node;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::base::time::{Now, Time};
+use crate::client_registry::{self, Presence, Primary};
 use crate::cluster::Member;
 use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
 use crate::model::bucket::{Mode, PipelineOrder};
-use crate::presence::{self, Presence, Primary};
+use crate::protocol::client_registry::{Change, Endpoint, PresenceMessage, Status, Topology};
 use crate::protocol::effect::{Effect, Outbox};
-use crate::protocol::presence::{Change, Endpoint, PresenceMessage, Status, Topology};
 
 /// How often a node looks whether it is ready and whether it leads, in milliseconds.
 const LOOK_MS: u64 = 100;
@@ -139,7 +139,7 @@ impl Node {
         let ready = ready
             .iter()
             .filter_map(|node| Some((*node, presence.led_by(*node, &self.site)?)));
-        presence::owners(&groups, &Vec::from_iter(ready), self.ring().cluster())
+        client_registry::owners(&groups, &Vec::from_iter(ready), self.ring().cluster())
     }
 
     /// The serving groups of database 0, if it orders pipelines by key. A client that spreads a pipeline over several

@@ -14,8 +14,8 @@ use crate::gossip::liveness::Liveness;
 use crate::model::command::Request;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{StoreHealth, StoreOp, StoreReply};
+use crate::protocol::client_registry::{self, Topology};
 use crate::protocol::message::Envelope;
-use crate::protocol::presence::{self, Topology};
 use crate::protocol::work::{PaceChange, Work};
 
 /// The interval of [`Input::Arriving`] while a peer's bytes keep coming, in milliseconds.
@@ -71,7 +71,7 @@ pub enum Input {
     /// A client publishes a message, which goes to all other nodes.
     Publish { channel: Bytes, message: Bytes },
     /// Subscriptions or connections of this node's clients have changed.
-    Presence(Vec<presence::Change>),
+    Presence(Vec<client_registry::Change>),
     /// The node is about to stop, and is to be the primary no longer.
     Withdraw,
     /// Somebody is about to hear that the node is ready, and must then find a primary.
@@ -110,7 +110,7 @@ pub enum Effect {
     /// A message for the subscribers at this node.
     Published { channel: Bytes, message: Bytes },
     /// Subscriptions or connections at another node have changed.
-    Presence(presence::Update),
+    Presence(client_registry::Update),
     /// What clients are told about the cluster from now on.
     Topology(Arc<Topology>),
     /// Something an operator should know.

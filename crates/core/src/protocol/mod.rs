@@ -1,13 +1,16 @@
 //! A node's protocol: inputs and effects, the messages between nodes, and their wire format.
 
 pub mod anti_entropy;
+pub mod client_registry;
 pub mod consistent;
 pub mod effect;
 pub mod message;
 pub(crate) mod metadata;
-pub mod presence;
 pub mod relay;
 mod secrets;
 pub mod tombstone_gc;
 pub mod wire;
 pub mod work;
+
+#[doc(hidden)]
+pub use self::client_registry as presence;

@@ -7,8 +7,8 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::protocol::client_registry::{PresenceMessage, Room};
 use crate::protocol::message::Message;
-use crate::protocol::presence::{PresenceMessage, Room};
 use crate::site::Site;
 
 /// The peers are asked this often while bulk requests come, in milliseconds.

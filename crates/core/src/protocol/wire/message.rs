@@ -11,11 +11,11 @@ use crate::model::causality::{Dot, Timestamp};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::{Detail, Summary};
+use crate::protocol::client_registry;
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
 };
-use crate::protocol::presence;
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, cluster, command, counted, gossip, handshake, lists, outcome, raft,
     tombstone_gc, v1,
@@ -128,7 +128,9 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
         }
         v1::Body::Cluster(packed) => Message::Cluster(cluster::unpack(*packed)?),
         v1::Body::Consistent(bytes) => Message::Consistent(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
-        v1::Body::Presence(bytes) if bytes.len() > presence::MESSAGE_BYTES_MAX => return Err(WireError::Malformed),
+        v1::Body::Presence(bytes) if bytes.len() > client_registry::MESSAGE_BYTES_MAX => {
+            return Err(WireError::Malformed);
+        }
         v1::Body::Presence(bytes) => Message::Presence(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
     };
     Ok(Frame::Envelope(Box::new(Envelope {

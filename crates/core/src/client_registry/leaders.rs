@@ -13,7 +13,7 @@ use crate::base::id::{GroupId, NodeId};
 use crate::base::limits::GROUPS_MAX;
 use crate::base::packed::{from_bytes, to_bytes};
 use crate::cluster::Cluster;
-use crate::protocol::presence::Change;
+use crate::protocol::client_registry::Change;
 
 /// The first byte of these keys. Drivers use the tags from 0 up, and pass over this one.
 const TAG: u8 = 0xff;

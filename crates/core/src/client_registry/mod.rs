@@ -16,15 +16,15 @@ use bytes::Bytes;
 use crate::base::id::{GroupId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::protocol::client_registry::{MESSAGE_BYTES, Page, PresenceMessage, Status, Update, Version};
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
-use crate::protocol::presence::{MESSAGE_BYTES, Page, PresenceMessage, Status, Update, Version};
 use crate::site::Site;
 
-use crate::presence::leaders::Led;
-pub(crate) use crate::presence::leaders::owners;
-pub(crate) use crate::presence::primary::Primary;
-use crate::protocol::presence::Change;
+use crate::client_registry::leaders::Led;
+pub(crate) use crate::client_registry::leaders::owners;
+pub(crate) use crate::client_registry::primary::Primary;
+use crate::protocol::client_registry::Change;
 
 /// What a change counts beside its key and value.
 const CHANGE_BYTES: usize = 64;
