@@ -55,8 +55,8 @@ pub enum BadGrant {
 impl Names {
     fn parse(text: &str, bytes_max: usize, is_plain: impl Fn(char) -> bool) -> Option<Self> {
         let stem = text.strip_suffix('*').unwrap_or(text);
-        let is_sound = !text.is_empty() && stem.len() <= bytes_max && stem.chars().all(is_plain);
-        is_sound.then(|| Self {
+        let is_valid = !text.is_empty() && stem.len() <= bytes_max && stem.chars().all(is_plain);
+        is_valid.then(|| Self {
             text: stem.into(),
             is_prefix: stem.len() < text.len(),
         })

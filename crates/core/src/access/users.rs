@@ -194,7 +194,7 @@ impl Access {
             }
             Change::Grants { user, add, remove } => next.user(&user)?.change_grants(add, &remove)?,
             Change::AddAuthority(_) if next.authorities.len() > 1 => return Err(Refusal::Rotating),
-            Change::AddAuthority(authority) if !authority.is_sound() => return Err(Refusal::BadAuthority),
+            Change::AddAuthority(authority) if !authority.is_valid() => return Err(Refusal::BadAuthority),
             Change::AddAuthority(authority) => next.authorities.push(authority),
             Change::FinishRotation if next.authorities.len() < 2 => return Err(Refusal::NotRotating),
             Change::FinishRotation => drop(next.authorities.remove(0)),
@@ -219,17 +219,17 @@ impl Access {
     }
 
     /// Whether it satisfies the invariants that changes keep.
-    pub(crate) fn is_sound(&self) -> bool {
-        let is_sound = |(name, user): (&Arc<str>, &User)| {
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_valid = |(name, user): (&Arc<str>, &User)| {
             is_user_name(name)
                 && user.keys.len() <= KEYS_PER_USER_MAX
-                && user.keys.iter().all(Key::is_sound)
+                && user.keys.iter().all(Key::is_valid)
                 && user.grants.len() <= GRANTS_PER_USER_MAX
         };
         (1..=2).contains(&self.authorities.len())
-            && self.authorities.iter().all(Authority::is_sound)
+            && self.authorities.iter().all(Authority::is_valid)
             && self.users.len() <= USERS_MAX
-            && self.users.iter().all(is_sound)
+            && self.users.iter().all(is_valid)
     }
 
     fn user(&mut self, name: &str) -> Result<&mut User, Refusal> {
@@ -262,7 +262,7 @@ impl Access {
             return Err(Refusal::KeyTaken);
         } else if keys.len() >= KEYS_PER_USER_MAX {
             return Err(Refusal::TooManyKeys);
-        } else if !key.is_sound() {
+        } else if !key.is_valid() {
             return Err(Refusal::BadSecret);
         }
         keys.push(key);
@@ -288,13 +288,13 @@ impl User {
 }
 
 impl Key {
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         (self.secret.iter()).all(|secret| (1..=SECRET_BYTES_MAX).contains(&secret.expose().len()))
     }
 }
 
 impl Authority {
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let sizes = [self.certificate.len(), self.key.expose().len()];
         sizes.iter().all(|bytes| (1..=AUTHORITY_BYTES_MAX).contains(bytes))
     }
@@ -304,8 +304,8 @@ impl KeyId {
     /// Reads what `Display` writes.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let is_sound = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        u64::from_str_radix(text, 16).ok().filter(|_| is_sound).map(Self)
+        let is_valid = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        u64::from_str_radix(text, 16).ok().filter(|_| is_valid).map(Self)
     }
 }
 

@@ -104,7 +104,7 @@ impl Cleanup {
     }
 
     /// Asks for the next page if it is time for it.
-    pub(crate) fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
+    pub(crate) fn advance(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
         let Some(&place) = self.left.keys().next() else {
             return;
         };
@@ -150,7 +150,7 @@ impl Cleanup {
                 self.due = site.now.time.plus_ms(RETRY_MS);
             }
         }
-        self.go_on(|key| copies.is_busy_with(key), site);
+        self.advance(|key| copies.is_busy_with(key), site);
         None
     }
 
@@ -235,7 +235,7 @@ mod tests {
         cleanup.add((PartitionId(3), BucketId(1)), Extent::Records);
         let mut asked = 0;
         for _ in 0..100 {
-            cleanup.go_on(|_| false, &mut site);
+            cleanup.advance(|_| false, &mut site);
             if let Some((_, token)) = cleanup.reading {
                 asked += 1;
                 let failed = StoreReply::Failed(StoreError::Unreadable);
@@ -284,7 +284,7 @@ mod tests {
         cleanup.add(place, Extent::Records);
         for is_there in [true, false] {
             assert!(!cleanup.is_clear(place));
-            cleanup.go_on(|_| false, &mut site);
+            cleanup.advance(|_| false, &mut site);
             let (_, token) = cleanup.reading.expect("a page is read");
             let page = StoreReply::Page(ScanPage {
                 hashes: Vec::from_iter(is_there.then(|| (key.clone(), 1))),

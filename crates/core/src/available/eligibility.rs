@@ -72,7 +72,7 @@ pub(crate) fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
     has_space
         && !site.out_of_service
         && !site.is_unsettled
-        && site.is_clock_sound()
+        && site.is_clock_healthy()
         && !is_unreadable_here(command, site)
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
 
 /// Hands a command that has had no effect here to another replica. False if none is known to be better.
 pub(crate) fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
-    let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
+    let is_better_elsewhere = !site.is_clock_healthy() || is_unreadable_here(&command, site);
     if is_better_elsewhere {
         site.plan_anew(Refusal::CannotStamp, origin, command, deadline);
     }

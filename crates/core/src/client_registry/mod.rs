@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::base::id::{GroupId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::protocol::client_registry::{MESSAGE_BYTES, Page, PresenceMessage, Status, Update, Version};
+use crate::protocol::client_registry::{MESSAGE_BYTES, Page, RegistryMessage, Status, Update, Version};
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
 use crate::site::Site;
@@ -36,7 +36,7 @@ const ASK_AGAIN_MS: u64 = 250;
 
 /// This node's table, and how far it has followed those of its peers.
 #[derive(Debug)]
-pub(crate) struct Presence {
+pub(crate) struct RegistryReplication {
     table: BTreeMap<Bytes, Bytes>,
     version: Version,
     status: Status,
@@ -61,7 +61,7 @@ struct Asking {
     pause_ms: u64,
 }
 
-impl Presence {
+impl RegistryReplication {
     pub(crate) fn new(status: Status, site: &mut Site) -> Self {
         let run = site.random.next_u64();
         Self {
@@ -130,13 +130,13 @@ impl Presence {
     fn send_changes(&mut self, changes: Vec<Change>, site: &mut Site) {
         self.version.number += 1;
         send_to_all(
-            PresenceMessage::Changes(self.version, self.status.clone(), changes),
+            RegistryMessage::Changes(self.version, self.status.clone(), changes),
             site,
         );
     }
 
     /// Follows the peers that are reachable now, and no others.
-    pub(crate) fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn advance(&mut self, site: &mut Site) {
         let now = site.now.time;
         let gone = Vec::from_iter(self.peers.extract_if(.., |node, _| !site.peers.is_up(*node)));
         for (node, _) in gone {
@@ -154,27 +154,27 @@ impl Presence {
         }
         if now >= self.heartbeat_at && !active(Mutant::LastChangeUnnoticed) {
             self.heartbeat_at = now.plus_ms(HEARTBEAT_MS);
-            send_to_all(PresenceMessage::Heartbeat(self.version), site);
+            send_to_all(RegistryMessage::Heartbeat(self.version), site);
         }
     }
 
-    pub(crate) fn on_message(&mut self, from: NodeId, message: PresenceMessage, site: &mut Site) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: RegistryMessage, site: &mut Site) {
         match (message, self.peers.get_mut(&from)) {
-            (PresenceMessage::Ask(after), _) => {
-                site.send(&[from], Message::Presence(PresenceMessage::Page(self.page(after))))
+            (RegistryMessage::Ask(after), _) => {
+                site.send(&[from], Message::Presence(RegistryMessage::Page(self.page(after))))
             }
-            (_, None) | (PresenceMessage::AskRoom | PresenceMessage::Room(_), Some(_)) => {}
-            (PresenceMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
+            (_, None) | (RegistryMessage::AskRoom | RegistryMessage::Room(_), Some(_)) => {}
+            (RegistryMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
                 (peer.version, peer.status) = (Some(version), Some(status));
                 peer.led.follow(&changes);
                 tell(from, false, changes, site);
             }
-            (PresenceMessage::Changes(version, ..) | PresenceMessage::Heartbeat(version), Some(peer)) => {
+            (RegistryMessage::Changes(version, ..) | RegistryMessage::Heartbeat(version), Some(peer)) => {
                 if peer.has_missed(version) {
                     peer.copy_anew(from, site);
                 }
             }
-            (PresenceMessage::Page(page), Some(peer)) => peer.on_page(from, page, site),
+            (RegistryMessage::Page(page), Some(peer)) => peer.on_page(from, page, site),
         }
     }
 
@@ -218,7 +218,7 @@ impl Peer {
     }
 
     fn ask(&mut self, node: NodeId, after: Option<Bytes>, pause_ms: u64, site: &mut Site) {
-        site.send(&[node], Message::Presence(PresenceMessage::Ask(after.clone())));
+        site.send(&[node], Message::Presence(RegistryMessage::Ask(after.clone())));
         let again_at = site.now.time.plus_ms(pause_ms);
         self.asking = Some(Asking {
             after,
@@ -254,7 +254,7 @@ fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
     CHANGE_BYTES + key.len() + value.map_or(0, Bytes::len)
 }
 
-fn send_to_all(message: PresenceMessage, site: &mut Site) {
+fn send_to_all(message: RegistryMessage, site: &mut Site) {
     let peers: Vec<NodeId> = site.peers.connected().collect();
     if !peers.is_empty() {
         site.send(&peers, Message::Presence(message));

@@ -112,7 +112,7 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     } else if !Bucket::is_name(&bucket.name) {
         return Err(Flaw::Name);
     }
-    if !wanted.is_sound() || wanted.copies() != bucket.n {
+    if !wanted.is_valid() || wanted.copies() != bucket.n {
         return Err(match wanted {
             Wanted::Copies(_) => Flaw::Range("n", REPLICAS_MAX.into()),
             Wanted::ByDc(_) => Flaw::Placement,
@@ -236,7 +236,7 @@ impl Cluster {
     #[must_use]
     pub fn to_create(&self, mut bucket: Bucket, wanted: Wanted) -> Command {
         bucket.n = wanted.copies();
-        let is_new = wanted.is_sound() && self.has_nodes_for(&wanted) && self.placement_for(&wanted).is_none();
+        let is_new = wanted.is_valid() && self.has_nodes_for(&wanted) && self.placement_for(&wanted).is_none();
         let replicas = if is_new { self.place_new(&wanted) } else { Vec::new() };
         Command::Create {
             expected: self.epoch,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::base::id::NodeId;
 use crate::base::limits::CLUSTER_MEMBERS_MAX;
-use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Phase, Plan, Refusal, Survey};
+use crate::cluster::{Cluster, Command, LivenessView, Member, Obstacle, Part, Phase, Refusal, RingPlan};
 use crate::model::bucket::Mode;
 
 /// An empty change request asks for a plan of what is left to do.
@@ -89,12 +89,12 @@ impl ChangeRequest {
     ///
     /// # Errors
     /// Why it should not be proposed.
-    pub fn preview(&self, cluster: &Cluster, survey: &Survey) -> Result<Preview, Objection> {
+    pub fn preview(&self, cluster: &Cluster, liveness: &LivenessView) -> Result<Preview, Objection> {
         let Resolved {
             capacities,
             removed,
             vacant,
-        } = self.resolve(cluster, survey)?;
+        } = self.resolve(cluster, liveness)?;
         let names: BTreeSet<String> = removed.iter().map(|id| cluster.members[id].name.to_string()).collect();
         let is_open = |name: &&String| cluster.removed_named(name).is_none();
         if self
@@ -121,10 +121,10 @@ impl ChangeRequest {
         let awaited = if wanted > present { wanted } else { 0 };
         let mut after = tried(awaited).map_err(Objection::Refused)?;
         to_come.into_iter().for_each(|member| after.add_member(member));
-        let (plan, obstacle) = match Plan::new(&after, &survey.conditions(cluster)) {
-            Ok(plan @ Plan { left_out, .. }) => (plan, left_out),
+        let (plan, obstacle) = match RingPlan::new(&after, &liveness.conditions(cluster)) {
+            Ok(plan @ RingPlan { left_out, .. }) => (plan, left_out),
             // A dead node is lost whether or not its replicas have somewhere else to go.
-            Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (Plan::default(), Some(obstacle)),
+            Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (RingPlan::default(), Some(obstacle)),
             Err(obstacle) => return Err(Objection::Obstacle(obstacle)),
         };
         let is_repeat = removed.is_empty()
@@ -162,18 +162,18 @@ impl ChangeRequest {
 
     /// A node that is to be removed or replaced, and that is not yet known to be alive or dead.
     #[must_use]
-    pub fn in_doubt(&self, cluster: &Cluster, survey: &Survey) -> Option<&String> {
+    pub fn in_doubt(&self, cluster: &Cluster, liveness: &LivenessView) -> Option<&String> {
         let mut going = self.remove.iter().chain(self.replace.keys());
-        going.find(|name| cluster.named(name).is_some_and(|id| survey.is_in_doubt(id)))
+        going.find(|name| cluster.named(name).is_some_and(|id| liveness.is_in_doubt(id)))
     }
 
-    fn resolve(&self, cluster: &Cluster, survey: &Survey) -> Result<Resolved, Objection> {
-        if let Some(name) = self.in_doubt(cluster, survey) {
+    fn resolve(&self, cluster: &Cluster, liveness: &LivenessView) -> Result<Resolved, Objection> {
+        if let Some(name) = self.in_doubt(cluster, liveness) {
             return Err(Objection::InDoubt(name.clone()));
         }
         let mut named = BTreeSet::new();
         let mut find = |name: &String| match cluster.named(name) {
-            Some(id) if named.insert(id) => Ok((id, survey.away.contains(&id))),
+            Some(id) if named.insert(id) => Ok((id, liveness.away.contains(&id))),
             Some(_) => Err(Objection::NamedTwice(name.clone())),
             None => Err(Objection::NoMember(name.clone())),
         };
@@ -216,7 +216,7 @@ impl ChangeRequest {
         for (name, capacity) in &self.capacity {
             resolved.capacities.push((find(name)?.0, *capacity));
         }
-        let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !survey.away.contains(*id);
+        let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !liveness.away.contains(*id);
         let going = cluster
             .members()
             .filter(|(id, member)| !member.may_hold() && !named.contains(id) && !resolved.vacant.contains(id))

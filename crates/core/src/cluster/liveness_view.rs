@@ -11,7 +11,7 @@ use crate::model::bucket::{Bucket, Mode};
 use crate::model::quorum::{Need, QuorumSize, Replica};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Survey {
+pub struct LivenessView {
     /// Members that this node can't reach.
     pub away: BTreeSet<NodeId>,
     /// Those of them that gossip calls dead.
@@ -37,7 +37,7 @@ pub struct Needed<'a> {
     pub unfit: Vec<NodeId>,
 }
 
-impl Survey {
+impl LivenessView {
     /// True if this node reaches more than half of the voters.
     #[must_use]
     pub fn reaches_majority(&self) -> bool {

@@ -66,7 +66,7 @@ impl Member {
         self.capacity > 0 && !self.is_gone
     }
 
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let texts = [&self.name, &self.address, &self.dc, &self.rack, self.machine()];
         let is_text = |text: &&Arc<str>| (1..=MEMBER_TEXT_BYTES_MAX).contains(&text.len());
         texts.iter().all(is_text) && !self.is_gone
@@ -158,7 +158,7 @@ impl Cluster {
     }
 
     fn check(&self, member: &Member) -> Result<(), Refusal> {
-        if !member.is_sound() {
+        if !member.is_valid() {
             Err(Refusal::Unsound)
         } else if self.features & !member.features != 0 {
             Err(Refusal::TooOld)

@@ -50,14 +50,14 @@ pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 pub(crate) use crate::cluster::descriptors::GroupDescriptor;
-pub use crate::cluster::liveness_view::{Needed, Survey};
+pub use crate::cluster::liveness_view::{LivenessView, Needed};
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Part, Replicas, Stage};
 pub use crate::cluster::phase::Phase;
 pub use crate::cluster::placements::{PartId, Placement, PlacementId};
-pub use crate::cluster::plan::{Conditions, Obstacle, Plan};
-pub use crate::cluster::planner::{Chore, Planner};
+pub use crate::cluster::plan::{Conditions, Obstacle, RingPlan};
+pub use crate::cluster::planner::{Planner, PlannerTask};
 pub use crate::cluster::progress::{CopyCounts, Duty};
 pub use crate::cluster::rescue::NoRescue;
 pub use crate::cluster::securing::{LinkSecurity, Unready};
@@ -65,6 +65,11 @@ pub use crate::cluster::snapshot::Snapshot;
 pub(crate) use crate::cluster::snapshot::drawn_member_id;
 pub use crate::cluster::splits::SlotGroup;
 pub use crate::cluster::voters::voters_wanted;
+
+#[doc(hidden)]
+pub use crate::cluster::{
+    liveness_view::LivenessView as Survey, plan::RingPlan as Plan, planner::PlannerTask as Chore,
+};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cluster {

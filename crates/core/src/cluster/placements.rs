@@ -79,8 +79,8 @@ impl Cluster {
         let count = all.len();
         all.sort_unstable();
         all.dedup();
-        let is_sound = !replicas.is_empty() && replicas.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
-        if !is_sound || all.len() < count {
+        let is_valid = !replicas.is_empty() && replicas.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
+        if !is_valid || all.len() < count {
             return Err(Refusal::Unsound);
         }
         let is_member = |node: &NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);

@@ -20,7 +20,7 @@ pub struct Conditions {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Plan {
+pub struct RingPlan {
     /// Why a placement was left out: the data centres that it names have lost their nodes.
     pub left_out: Option<Obstacle>,
     /// Who is to have each partition that changes.
@@ -55,7 +55,7 @@ pub enum Obstacle {
     Away { node: NodeId },
 }
 
-impl Plan {
+impl RingPlan {
     /// The plan that copies the least.
     pub fn new(cluster: &Cluster, conditions: &Conditions) -> Result<Self, Obstacle> {
         let mut plan = Self::default();

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
-use crate::cluster::{Cluster, Command, Conditions, Obstacle, Part, Phase, Plan, Survey};
+use crate::cluster::{Cluster, Command, Conditions, LivenessView, Obstacle, Part, Phase, RingPlan};
 
 /// A plan waits so long after a join, in milliseconds: nodes that are started together move less under one goal.
 const QUIET_MS: u64 = 5_000;
@@ -62,7 +62,7 @@ struct Attempt {
 
 /// What the planner wants done.
 #[derive(Debug)]
-pub enum Chore {
+pub enum PlannerTask {
     /// Propose this.
     Propose(Command),
     /// Make a plan.
@@ -71,54 +71,54 @@ pub enum Chore {
 
 impl Planner {
     /// What is to be done now. Call it several times a second, but not while a chore is being worked.
-    pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
-        self.note(now, cluster, survey);
-        if let Some(command) = self.reassign_split(now, cluster, survey) {
-            return Some(Chore::Propose(command));
+    pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
+        self.note(now, cluster, liveness);
+        if let Some(command) = self.reassign_split(now, cluster, liveness) {
+            return Some(PlannerTask::Propose(command));
         }
         if matches!(cluster.phase(), Phase::Settled | Phase::Aborted) {
             self.due_since = None;
             return None;
         }
-        let is_same = |last: &&Attempt| last.decided == cluster.decided && last.away == survey.away;
+        let is_same = |last: &&Attempt| last.decided == cluster.decided && last.away == liveness.away;
         let pause_ms = match self.last.as_ref().filter(is_same) {
             Some(last) if now < last.at.plus_ms(last.pause_ms) => return None,
             Some(last) => (last.pause_ms * 2).min(AGAIN_MS_MAX),
             None => AGAIN_MS,
         };
-        let chore = self.choose(now, cluster, survey)?;
+        let task = self.choose(now, cluster, liveness)?;
         self.due_since = None;
         self.last = Some(Attempt {
             decided: cluster.decided,
-            away: survey.away.clone(),
+            away: liveness.away.clone(),
             at: now,
             pause_ms,
         });
-        Some(chore)
+        Some(task)
     }
 
-    fn note(&mut self, now: Time, cluster: &Cluster, survey: &Survey) {
-        self.away_since.retain(|node, _| survey.away.contains(node));
-        for node in &survey.away {
+    fn note(&mut self, now: Time, cluster: &Cluster, liveness: &LivenessView) {
+        self.away_since.retain(|node, _| liveness.away.contains(node));
+        for node in &liveness.away {
             self.away_since.entry(*node).or_insert(now);
         }
         if self.joined.is_none_or(|(newest, _)| newest != cluster.last_node) {
             self.joined = Some((cluster.last_node, now));
         }
-        let leavers = cluster.dismissible(survey);
+        let leavers = cluster.dismissible(liveness);
         if self.dismissible.as_ref().is_none_or(|(known, _)| *known != leavers) {
             self.dismissible = (!leavers.is_empty()).then_some((leavers, now));
         }
         self.awaits_since = (cluster.nodes_awaited() > 0).then(|| self.awaits_since.unwrap_or(now));
     }
 
-    fn reassign_split(&mut self, now: Time, cluster: &Cluster, survey: &Survey) -> Option<Command> {
+    fn reassign_split(&mut self, now: Time, cluster: &Cluster, liveness: &LivenessView) -> Option<Command> {
         let long_away = (self.away_since.iter()).filter(|(_, since)| since.plus_ms(SPLIT_WAIT_MS) <= now);
         let missing = Vec::from_iter(long_away.map(|(node, _)| *node));
         if missing.is_empty() {
             return None;
         }
-        let command = cluster.to_reassign_split(&missing, survey.away.union(&survey.full).copied().collect())?;
+        let command = cluster.to_reassign_split(&missing, liveness.away.union(&liveness.full).copied().collect())?;
         if (self.reassigned.as_ref()).is_some_and(|(last, at)| *last == command && now < at.plus_ms(AGAIN_MS)) {
             return None;
         }
@@ -126,7 +126,7 @@ impl Planner {
         Some(command)
     }
 
-    fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
+    fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
         let expected = cluster.epoch;
         let revocable = cluster.parts().filter(|part| !cluster.is_orphan(part));
         let targets: BTreeSet<NodeId> = revocable.flat_map(Part::targets).collect();
@@ -135,13 +135,13 @@ impl Planner {
             since.is_some_and(|since| since.plus_ms(TARGET_AWAY_MS_MAX) <= now)
         };
         if let Some(&node) = targets.iter().find(is_lost) {
-            return Some(Chore::Propose(Command::Spare { expected, node }));
+            return Some(PlannerTask::Propose(Command::Spare { expected, node }));
         }
         if matches!(cluster.phase(), Phase::Requested { .. }) {
-            if self.waits_for_joins(now, cluster, survey) {
+            if self.waits_for_joins(now, cluster, liveness) {
                 return None;
             }
-        } else if cluster.is_moving(survey) {
+        } else if cluster.is_moving(liveness) {
             return None;
         } else if let Some((leavers, since)) = &self.dismissible {
             let dismissal = Command::ChangeRequest {
@@ -150,27 +150,27 @@ impl Planner {
                 removed: leavers.clone(),
                 awaited: 0,
             };
-            return (since.plus_ms(FAREWELL_MS) <= now).then_some(Chore::Propose(dismissal));
+            return (since.plus_ms(FAREWELL_MS) <= now).then_some(PlannerTask::Propose(dismissal));
         }
         let is_recent = |since: &Time| now < since.plus_ms(SILENT_MS_MAX);
         if is_recent(self.due_since.get_or_insert(now)) && self.away_since.values().any(is_recent) {
             return None;
         }
-        let mut conditions = survey.conditions(cluster);
+        let mut conditions = liveness.conditions(cluster);
         // A target keeps its goals until it is spared.
         conditions.away.retain(|node| !targets.contains(node));
-        Some(Chore::Plan(Arc::clone(cluster), conditions))
+        Some(PlannerTask::Plan(Arc::clone(cluster), conditions))
     }
 
-    fn waits_for_joins(&self, now: Time, cluster: &Cluster, survey: &Survey) -> bool {
-        let quiet_ms = if survey.data_bytes() < FEW_BYTES {
+    fn waits_for_joins(&self, now: Time, cluster: &Cluster, liveness: &LivenessView) -> bool {
+        let quiet_ms = if liveness.data_bytes() < FEW_BYTES {
             QUIET_MS_FEW
         } else {
             QUIET_MS
         };
         let is_fresh = |(newest, at): (u32, Time)| {
             // Without its usage a plan could fill its disk.
-            let is_unmeasured = !survey.usage.is_empty() && !survey.usage.contains_key(&NodeId(newest));
+            let is_unmeasured = !liveness.usage.is_empty() && !liveness.usage.contains_key(&NodeId(newest));
             let wait_ms = if is_unmeasured { SILENT_MS_MAX } else { quiet_ms };
             cluster.is_joining(NodeId(newest)) && now < at.plus_ms(wait_ms)
         };
@@ -185,17 +185,17 @@ impl Cluster {
     /// The leavers that the planner is about to remove: nothing moves, and neither a partition nor the group needs
     /// them.
     #[must_use]
-    pub fn dismissible(&self, survey: &Survey) -> Vec<NodeId> {
-        if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(survey) {
+    pub fn dismissible(&self, liveness: &LivenessView) -> Vec<NodeId> {
+        if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(liveness) {
             return Vec::new();
         }
         let leavers = self.members().filter(|(_, member)| member.is_leaving());
-        let is_free = |node: &NodeId| !survey.voters.contains(node) && !self.parts().any(|part| part.names(*node));
+        let is_free = |node: &NodeId| !liveness.voters.contains(node) && !self.parts().any(|part| part.names(*node));
         leavers.map(|(id, _)| id).filter(is_free).collect()
     }
 }
 
-impl Chore {
+impl PlannerTask {
     /// The command to propose, if there is one. A plan for a thousand nodes takes seconds: keep this off the node's
     /// thread.
     #[must_use]
@@ -209,7 +209,7 @@ impl Chore {
 
 fn plan(cluster: &Cluster, conditions: &Conditions) -> Option<Command> {
     let expected = cluster.epoch;
-    let (mut goals, left_out) = match Plan::new(cluster, conditions) {
+    let (mut goals, left_out) = match RingPlan::new(cluster, conditions) {
         Ok(plan) => (plan.goals, plan.left_out),
         Err(obstacle) => return blocked(cluster, obstacle),
     };
@@ -237,7 +237,7 @@ fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
     if away.is_empty() {
         return None;
     }
-    let ideal = Plan::new(cluster, &Conditions::default()).ok()?;
+    let ideal = RingPlan::new(cluster, &Conditions::default()).ok()?;
     ideal
         .moves
         .iter()

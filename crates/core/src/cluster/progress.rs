@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::id::{NodeId, PartitionId};
-use crate::cluster::{Cluster, Part, PartId, Replicas, Stage, Survey};
+use crate::cluster::{Cluster, LivenessView, Part, PartId, Replicas, Stage};
 
 /// What a node has and is to have, in replicas of partitions. Each placement counts by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -75,11 +75,11 @@ impl Cluster {
 
     /// How many partitions wait for each node, and for what.
     #[must_use]
-    pub fn waits(&self, survey: &Survey) -> BTreeMap<(NodeId, Duty), u32> {
+    pub fn waits(&self, liveness: &LivenessView) -> BTreeMap<(NodeId, Duty), u32> {
         let mut waits = BTreeMap::new();
         for wait in self
             .restless()
-            .filter_map(|(place, part)| self.wait_of(place, part, survey))
+            .filter_map(|(place, part)| self.wait_of(place, part, liveness))
         {
             *waits.entry(wait).or_default() += 1;
         }
@@ -88,9 +88,9 @@ impl Cluster {
 
     /// True if some partition can take its next step.
     #[must_use]
-    pub fn is_moving(&self, survey: &Survey) -> bool {
+    pub fn is_moving(&self, liveness: &LivenessView) -> bool {
         self.restless()
-            .any(|(place, part)| self.wait_of(place, part, survey).is_none())
+            .any(|(place, part)| self.wait_of(place, part, liveness).is_none())
     }
 
     /// The partitions that are not at rest.
@@ -104,8 +104,8 @@ impl Cluster {
         all.filter(|(_, part)| !part.is_at_rest())
     }
 
-    fn wait_of(&self, place: PartId, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
-        let is_away = |node: &NodeId| survey.away.contains(node);
+    fn wait_of(&self, place: PartId, part: &Part, liveness: &LivenessView) -> Option<(NodeId, Duty)> {
+        let is_away = |node: &NodeId| liveness.away.contains(node);
         if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
             return part.replicas.iter().all(is_away).then_some((first, Duty::Stay));
         }
@@ -125,7 +125,7 @@ impl Cluster {
         let duties = [
             (copies.filter(is_away), Duty::Take),
             (source.filter(is_away), Duty::Give),
-            (copies.filter(|node| survey.full.contains(node)), Duty::FreeSpace),
+            (copies.filter(|node| liveness.full.contains(node)), Duty::FreeSpace),
             (stays, Duty::Stay),
         ];
         duties.into_iter().find_map(|(node, duty)| Some((node?, duty)))

@@ -49,7 +49,7 @@ impl Cluster {
     /// Replaces this state with the leader's. The verdict uses only what diverged states still have in common.
     pub(super) fn reconcile(&mut self, index: u64, after: u64, state: &[u8]) -> Result<Answer, Refusal> {
         let fits = |state: &Self| (state.id, state.partitions) == (self.id, self.partitions) && state.epoch <= after;
-        let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_sound());
+        let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_valid());
         *self = state.ok_or(Refusal::Stale)?;
         self.supersede_lost_entries(index);
         Ok(Answer::Done)

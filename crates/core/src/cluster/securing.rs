@@ -140,7 +140,7 @@ impl Cluster {
         self.expect(expected)?;
         if !self.has_feature(features::ACCESS) {
             return Err(Refusal::TooOld);
-        } else if !authority.is_sound() {
+        } else if !authority.is_valid() {
             return Err(access::Refusal::BadAuthority.into());
         }
         // No secret is drawn now: it would void the contexts that clients hold.

@@ -59,7 +59,7 @@ impl Snapshot {
         let start = Start::from_bytes(cursor.take(length).ok()?)?;
         let cluster = Cluster::from_bytes(&bytes[cursor.at()..])?;
         let is_in_log = cluster.epoch <= start.at.index && start.at.index.max(start.at.term) < INDEX_MAX;
-        (is_in_log && cluster.is_sound()).then_some(Self { start, cluster })
+        (is_in_log && cluster.is_valid()).then_some(Self { start, cluster })
     }
 }
 
@@ -74,26 +74,26 @@ fn member_id(node: NodeId, number: u64) -> MemberId {
 
 impl Cluster {
     /// Whether it satisfies the invariants that commands keep.
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         let is_placed = |parts: &[Part]| {
-            parts.len() == usize::from(self.partitions) && parts.iter().all(|part| self.is_sound_part(part))
+            parts.len() == usize::from(self.partitions) && parts.iter().all(|part| self.is_valid_part(part))
         };
         let mut buckets = self.buckets.iter();
         (PARTITIONS_MIN..=PARTITIONS_MAX).contains(&u32::from(self.partitions))
             && self.members.len() <= CLUSTER_MEMBERS_MAX
-            && self.are_maps_sound()
-            && self.access().is_none_or(|access| access.is_sound())
+            && self.are_maps_valid()
+            && self.access().is_none_or(|access| access.is_valid())
             && self.last_node.max(self.last_bucket).max(self.last_placement) < u32::MAX / 2
             && self
                 .members()
                 .all(|(id, member)| id.0 <= self.last_node && self.dcs.contains(&member.dc))
             && self
                 .placements()
-                .all(|(_, placement)| placement.wanted.is_sound() && is_placed(&placement.parts))
+                .all(|(_, placement)| placement.wanted.is_valid() && is_placed(&placement.parts))
             && buckets.all(|(id, (bucket, placement))| bucket.id == *id && self.placements.contains_key(placement))
     }
 
-    fn is_sound_part(&self, part: &Part) -> bool {
+    fn is_valid_part(&self, part: &Part) -> bool {
         let are_members = |nodes: &[NodeId]| {
             let is_once = |(at, node)| self.members.contains_key(node) && !nodes[..at].contains(node);
             nodes.len() <= usize::from(REPLICAS_MAX) && nodes.iter().enumerate().all(is_once)

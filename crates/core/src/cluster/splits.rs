@@ -259,8 +259,8 @@ impl Cluster {
     }
 
     /// For a snapshot: the serving groups of each split bucket share out its slots.
-    pub(super) fn are_maps_sound(&self) -> bool {
-        let is_sound = |(id, group): (GroupId, &SlotGroup)| {
+    pub(super) fn are_maps_valid(&self) -> bool {
+        let is_valid = |(id, group): (GroupId, &SlotGroup)| {
             let is_split = self
                 .buckets
                 .get(&group.bucket)
@@ -275,7 +275,7 @@ impl Cluster {
                 == Some(SLOTS)
         };
         let mut split = self.buckets().filter(|(bucket, _)| bucket.groups > 0);
-        self.slot_groups().all(is_sound) && split.all(|(bucket, _)| is_shared_out(bucket))
+        self.slot_groups().all(is_valid) && split.all(|(bucket, _)| is_shared_out(bucket))
     }
 }
 
@@ -284,7 +284,7 @@ mod tests {
     use super::*;
     use crate::base::time::Time;
     use crate::cluster::ring::Wanted;
-    use crate::cluster::{Chore, Conditions, Flaw, Member, Plan, Planner, Survey};
+    use crate::cluster::{Conditions, Flaw, LivenessView, Member, Planner, PlannerTask, RingPlan};
     use crate::raft::MemberId;
 
     fn created(nodes: usize, features: u64, groups: u16) -> Result<(Cluster, BucketId), Refusal> {
@@ -309,7 +309,7 @@ mod tests {
     fn a_bucket_grows_to_equal_groups_that_are_spread_evenly() {
         let (mut cluster, bucket) = created(6, features::ALL, 32).unwrap();
         while let Some((_, child, _)) = { cluster.splits().last() } {
-            assert!(cluster.splits().count() <= SPLITS_MAX && cluster.are_maps_sound());
+            assert!(cluster.splits().count() <= SPLITS_MAX && cluster.are_maps_valid());
             assert_eq!(Cluster::from_bytes(&cluster.to_bytes()).as_ref(), Some(&cluster));
             apply(&mut cluster, Command::SplitDone(child)).unwrap();
             assert_eq!(apply(&mut cluster, Command::SplitDone(child)), Err(Refusal::Stale));
@@ -342,7 +342,7 @@ mod tests {
                 };
                 apply(&mut cluster, Command::Join(NodeId(number), member)).unwrap();
             }
-            let goals = BTreeMap::from_iter(Plan::new(&cluster, &Conditions::default()).unwrap().goals);
+            let goals = BTreeMap::from_iter(RingPlan::new(&cluster, &Conditions::default()).unwrap().goals);
             let mut held = BTreeMap::<NodeId, u16>::new();
             for (id, group) in cluster.groups_of(bucket) {
                 let place = cluster.place_of_group(id).unwrap();
@@ -411,14 +411,14 @@ mod tests {
     /// What a planner proposes once these nodes have been away for so long.
     fn planned(cluster: &Cluster, away: &[NodeId], ms: u64) -> Option<Command> {
         let (mut planner, cluster) = (Planner::default(), std::sync::Arc::new(cluster.clone()));
-        let survey = Survey {
+        let liveness = LivenessView {
             away: away.iter().copied().collect(),
-            ..Survey::default()
+            ..LivenessView::default()
         };
-        assert!(planner.look(Time(0), &cluster, &survey).is_none());
+        assert!(planner.look(Time(0), &cluster, &liveness).is_none());
         planner
-            .look(Time(0).plus_ms(ms), &cluster, &survey)
-            .and_then(Chore::work)
+            .look(Time(0).plus_ms(ms), &cluster, &liveness)
+            .and_then(PlannerTask::work)
     }
 
     #[test]

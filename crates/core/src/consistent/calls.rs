@@ -22,13 +22,13 @@ use crate::site::Site;
 use crate::site::local::Origin;
 
 /// An unanswered call is resent after this many milliseconds, since a message may be lost.
-const AGAIN_MS: u64 = 500;
+const RETRY_MS: u64 = 500;
 /// Each this many bytes of a job add that delay once more: a large job takes time to travel and to run.
-const AGAIN_BYTES: usize = 4 << 20;
+const RETRY_BYTES: usize = 4 << 20;
 /// The delay grows with each retry, up to this.
-const AGAIN_MS_MAX: u64 = 2_000;
+const RETRY_MS_MAX: u64 = 2_000;
 /// A node that is silent for this long therefore has no pending call.
-pub(crate) const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
+pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a
 /// waiter whose node has forgotten it.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
@@ -61,7 +61,7 @@ struct Pending {
     /// The client waits no longer, and `job` is empty.
     is_given_up: bool,
     /// When it is sent again; `None` if it is to be sent now.
-    again_at: Option<Time>,
+    retry_at: Option<Time>,
     route: Route,
 }
 
@@ -112,7 +112,7 @@ impl Calls {
     pub(crate) fn without_client(&self) -> usize {
         let origins = self.lanes.iter().flatten().map(|pending| pending.request.origin);
         origins
-            .filter(|origin| matches!(origin, Origin::Routine(..) | Origin::Nobody))
+            .filter(|origin| matches!(origin, Origin::CoordinatorTask(..) | Origin::Nobody))
             .count()
     }
 
@@ -146,7 +146,7 @@ impl Calls {
             wait_ends: now,
             attempts: 0,
             is_given_up: false,
-            again_at: None,
+            retry_at: None,
             route: if is_stale { Route::Anyone } else { Route::Leader },
         });
         self.renew(lane, now);
@@ -198,7 +198,7 @@ impl Calls {
 
     fn reroute(&mut self, call: CallId, route: Route) {
         if let Some(pending) = self.local_pending(call) {
-            (pending.route, pending.again_at) = (route, None);
+            (pending.route, pending.retry_at) = (route, None);
             self.unsent.push(call.lane);
         }
     }
@@ -215,28 +215,28 @@ impl Calls {
             return;
         };
         self.last_number += 1;
-        (pending.number, pending.attempts, pending.again_at) = (self.last_number, 0, None);
+        (pending.number, pending.attempts, pending.retry_at) = (self.last_number, 0, None);
         pending.wait_ends = pending.request.waits_until.min(now.plus_ms(WAIT_MS_MAX));
         self.unsent.push(lane);
     }
 
-    /// True if `take_asks` has something to send.
-    pub(crate) fn has_asks(&self, leader: Leader) -> bool {
+    /// True if `take_unsent` has something to send.
+    pub(crate) fn has_unsent(&self, leader: Leader) -> bool {
         self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
     }
 
     /// What is to be sent to the leader now.
-    pub(crate) fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
+    pub(crate) fn take_unsent(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
             self.lanes
                 .iter_mut()
                 .flatten()
-                .for_each(|pending| pending.again_at = None);
+                .for_each(|pending| pending.retry_at = None);
             self.unsent = (0..self.lanes.len() as u32).collect();
         }
         for lane in self.unsent.drain(..) {
             let is_due = |pending: &&mut Pending| {
-                pending.again_at.is_none() && pending.route != Route::Local && now < pending.deadline()
+                pending.retry_at.is_none() && pending.route != Route::Local && now < pending.deadline()
             };
             let Some(pending) = self.lanes[lane as usize].as_mut().filter(is_due) else {
                 continue;
@@ -246,8 +246,8 @@ impl Calls {
                 self.last_number += 1;
                 pending.number = self.last_number;
             }
-            let steps = pending.attempts + (pending.request.job.as_bytes().len() / AGAIN_BYTES) as u64;
-            pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
+            let steps = pending.attempts + (pending.request.job.as_bytes().len() / RETRY_BYTES) as u64;
+            pending.retry_at = Some(now.plus_ms(RETRY_MS_MAX.min(RETRY_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
             send(CallRequest {
                 call: CallId { caller, lane, number },
@@ -293,15 +293,15 @@ impl Calls {
     pub(crate) fn on_lag(&mut self, node: NodeId, now: Time) {
         if self.sent_to.is_some_and(|leader| leader.2 == node) {
             let lanes = self.lanes.iter_mut().flatten();
-            for again_at in lanes.filter_map(|pending| pending.again_at.as_mut()) {
-                *again_at = now.plus_ms(AGAIN_MS).max(*again_at);
+            for retry_at in lanes.filter_map(|pending| pending.retry_at.as_mut()) {
+                *retry_at = now.plus_ms(RETRY_MS).max(*retry_at);
             }
         }
     }
 
     /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the
     /// replicas. Returns true if some call must be resent.
-    pub(crate) fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
+    pub(crate) fn check(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
         let needed = n / 2 + 1;
@@ -322,8 +322,8 @@ impl Calls {
             if pending.route == Route::Local {
                 continue;
             }
-            is_late |= pending.again_at.take_if(|at| *at <= now).is_some();
-            if pending.again_at.is_none() {
+            is_late |= pending.retry_at.take_if(|at| *at <= now).is_some();
+            if pending.retry_at.is_none() {
                 self.unsent.push(lane);
             }
         }
@@ -343,7 +343,7 @@ impl Calls {
         } else {
             pending.request.job = pending.request.job.emptied();
             pending.wait_ends = pending.wait_ends.min(site.now.time);
-            (pending.is_given_up, pending.again_at) = (true, None);
+            (pending.is_given_up, pending.retry_at) = (true, None);
             self.unsent.push(lane);
         }
         Some((self.sent_to?.2, CallId { caller, lane, number }))
@@ -431,7 +431,7 @@ pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
         Origin::Bulk(_)
         | Origin::Forwarder(..)
         | Origin::Child(..)
-        | Origin::Routine(..)
+        | Origin::CoordinatorTask(..)
         | Origin::Part(..)
         | Origin::Nobody => site.finish(origin, outcome),
     }

@@ -6,42 +6,42 @@ use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
 use crate::base::features;
 use crate::base::id::BucketId;
 use crate::base::mutants::{Mutant, active};
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::model::bucket::{POOL_ID, language_of};
 use crate::model::storage::DiskSpace;
 use crate::site::Site;
 use crate::site::background::page_at;
 
 /// It knows only the language of its bucket: any other would misread the records.
-pub(crate) fn database_of(journal: &Journal, languages: &Languages, site: &Site) -> Database {
-    let bucket = site.routing.ring().cluster().bucket_of(journal.group);
-    Database::new(languages.only(language_of(bucket.unwrap_or(journal.bucket()))))
+pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site) -> Database {
+    let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
+    Database::new(languages.only(language_of(bucket.unwrap_or(raft_log.bucket()))))
 }
 
 /// The circumstances of a job that begins now in a group; `None` if the bucket is gone.
-pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
+pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment> {
     let cluster = site.routing.ring().cluster();
     let (revision_min, limits) = (
-        cluster.descriptor(journal.group)?.revision_min(),
-        journal.share.budget.job_limits(cluster),
+        cluster.descriptor(raft_log.group)?.revision_min(),
+        raft_log.share.budget.job_limits(cluster),
     );
-    let mapped = cluster.slot_group(journal.group).copied();
-    let mut moment = moment_in(mapped.map_or(journal.bucket(), |group| group.bucket), limits, site)?;
-    moment.revision_min = revision_min;
-    moment.time_ms = if active(Mutant::ByCalendar) {
+    let mapped = cluster.slot_group(raft_log.group).copied();
+    let mut context = bucket_context(mapped.map_or(raft_log.bucket(), |group| group.bucket), limits, site)?;
+    context.revision_min = revision_min;
+    context.time_ms = if active(Mutant::ByCalendar) {
         site.now.wall.0
     } else {
-        journal.time_ms(site.now.time)
+        raft_log.time_ms(site.now.time)
     };
-    if let Some((split, group)) = moment.split.as_mut().zip(mapped.filter(|group| group.is_serving)) {
+    if let Some((split, group)) = context.split.as_mut().zip(mapped.filter(|group| group.is_serving)) {
         split.slots = group.slots;
     }
-    Some(moment)
+    Some(context)
 }
 
 /// Those that all groups of a bucket share.
 #[inline]
-pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
+pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
     let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());
     let databases = if site.catalog.events() == 0 {
         0
@@ -54,7 +54,7 @@ pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) ->
         databases,
         time_ms: 0,
         wall_ms: site.agreed_wall().0,
-        is_wall_unsound: !site.is_clock_sound(),
+        is_wall_unsound: !site.is_clock_healthy(),
         seed: site.random.next_u64(),
         revision_min: 0,
         value_bytes_max: bucket.value_bytes_max,

@@ -7,7 +7,7 @@ use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
 use crate::protocol::message::Message;
 use crate::site::Site;
 
-pub(super) fn say(to: &[NodeId], group: GroupId, message: GroupMessage, site: &mut Site) {
+pub(super) fn send_about_group(to: &[NodeId], group: GroupId, message: GroupMessage, site: &mut Site) {
     if !to.is_empty() {
         site.send(
             to,

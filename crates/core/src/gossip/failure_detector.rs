@@ -250,8 +250,8 @@ impl Watch {
         is_due && !std::mem::replace(&mut self.has_reconnected, true)
     }
 
-    /// A period is over. `patience` is that of [`crate::gossip::health::LocalHealth`].
-    pub(crate) fn on_period(&mut self, now: Time, patience: f64, called_dead: Option<Witnesses>) {
+    /// A period is over. `timeout_factor` is that of [`crate::gossip::health::LocalHealth`].
+    pub(crate) fn on_period(&mut self, now: Time, timeout_factor: f64, called_dead: Option<Witnesses>) {
         if self.flaps > 0 && self.liveness == Liveness::Alive && self.flapped_at.ms_until(now) >= FLAP_MS {
             self.flaps -= 1;
             self.flapped_at = now;
@@ -266,7 +266,7 @@ impl Watch {
             return;
         }
         if self.liveness == Liveness::Alive {
-            self.suspect(now, patience);
+            self.suspect(now, timeout_factor);
         } else {
             self.recover(now, Reason::HeardAgain);
         }
@@ -324,9 +324,9 @@ impl Watch {
         self.phi.after(self.heard_at.ms_until(now))
     }
 
-    fn suspect(&mut self, now: Time, patience: f64) {
+    fn suspect(&mut self, now: Time, timeout_factor: f64) {
         let evidence = self.phi_at(now) + PROBE_EVIDENCE * f64::from(self.failed_probes);
-        if evidence < SUSPECT_EVIDENCE * patience {
+        if evidence < SUSPECT_EVIDENCE * timeout_factor {
             return;
         }
         let reason = Reason::Silent {
@@ -435,14 +435,14 @@ mod tests {
 
     #[test]
     fn failed_probes_bring_suspicion_nearer_and_impatience_with_oneself_moves_it_away() {
-        let silence_s = |probes: bool, patience: f64| {
+        let silence_s = |probes: bool, timeout_factor: f64| {
             let (mut watch, mut now) = watched();
             for second in 1..100 {
                 now = now.plus_ms(1_000);
                 if probes {
                     watch.on_probe_failed(now);
                 }
-                watch.on_period(now, patience, None);
+                watch.on_period(now, timeout_factor, None);
                 if watch.liveness() == Liveness::Suspect {
                     return second;
                 }

@@ -17,7 +17,7 @@ pub(crate) struct LocalHealth {
 impl LocalHealth {
     /// What suspicion is divided by.
     #[must_use]
-    pub(crate) fn patience(&self) -> f64 {
+    pub(crate) fn timeout_factor(&self) -> f64 {
         1.0 + f64::from(self.score)
     }
 
@@ -49,23 +49,27 @@ mod tests {
     #[test]
     fn a_node_that_stood_still_trusts_itself_again_after_a_while() {
         let mut health = LocalHealth::default();
-        assert_eq!(health.patience(), 1.0);
+        assert_eq!(health.timeout_factor(), 1.0);
         health.on_paused();
-        assert_eq!(health.patience(), 5.0);
+        assert_eq!(health.timeout_factor(), 5.0);
         for _ in 0..8 {
             health.on_period(9, 1);
         }
-        assert_eq!(health.patience(), 1.0);
+        assert_eq!(health.timeout_factor(), 1.0);
     }
 
     #[test]
     fn a_node_that_reaches_less_than_half_of_the_others_trusts_itself_less() {
         let mut health = LocalHealth::default();
         health.on_period(9, 4);
-        assert_eq!(health.patience(), 1.0, "most were not asked, or answered");
+        assert_eq!(health.timeout_factor(), 1.0, "most were not asked, or answered");
         health.on_period(9, 5);
-        assert_eq!(health.patience(), 2.0);
+        assert_eq!(health.timeout_factor(), 2.0);
         health.on_period(1, 1);
-        assert_eq!(health.patience(), 2.0, "the only other node says nothing of this one");
+        assert_eq!(
+            health.timeout_factor(),
+            2.0,
+            "the only other node says nothing of this one"
+        );
     }
 }

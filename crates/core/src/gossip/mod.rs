@@ -175,8 +175,8 @@ impl Gossip {
 
     /// How much less than usual this node trusts its suspicions: 1 is full trust.
     #[must_use]
-    pub fn patience(&self) -> f64 {
-        self.health.patience()
+    pub fn timeout_factor(&self) -> f64 {
+        self.health.timeout_factor()
     }
 
     /// Must be called first in each step: detects that this node was paused, so that the pause does not count as the
@@ -271,11 +271,11 @@ impl Gossip {
         let unanswered = self.take_failed_probes(now);
         self.health.on_period(self.table.len() - 1, unanswered);
         self.table.beat(load);
-        let patience = self.health.patience();
+        let timeout_factor = self.health.timeout_factor();
         for index in 0..self.watches.len() {
             if index != self.table.own() {
                 let called_dead = self.table.state(index).death;
-                self.watch(index, |watch| watch.on_period(now, patience, called_dead));
+                self.watch(index, |watch| watch.on_period(now, timeout_factor, called_dead));
             }
         }
         self.judge_suspects(now);

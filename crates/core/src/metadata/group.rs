@@ -135,7 +135,7 @@ impl Group {
         self.metadata_log.raft().voters().iter().map(|voter| voter.node)
     }
 
-    /// When `go_on` is due.
+    /// When `advance` is due.
     #[must_use]
     pub fn due(&self) -> Time {
         match self.next {
@@ -149,7 +149,7 @@ impl Group {
     }
 
     /// Does the work whose time has come.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub fn advance(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.due() {
             return;
@@ -359,8 +359,8 @@ impl Group {
     /// forgotten nothing and is kept, or each peer with an old memory would cost the group a voter again.
     pub fn forget(&mut self, later_boots: &[u64], site: &mut Site) {
         let has_drawn = |seed: &u64| drawn_member_id(site.id, *seed) == self.metadata_log.member_id();
-        let is_sound = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);
-        if self.next.is_none() && !is_sound {
+        let may_keep_id = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);
+        if self.next.is_none() && !may_keep_id {
             let unused = later_boots.first().copied().filter(|seed| !has_drawn(seed));
             let seed = unused.unwrap_or_else(|| self.random.next_u64());
             self.replace(self.snapshot().log_of(site.id, seed), site);

@@ -35,7 +35,7 @@ impl Node {
     }
 
     /// Runs with the housekeeping.
-    pub(super) fn look_at_sweeps(&mut self) {
+    pub(super) fn check_sweeps(&mut self) {
         let (backlog, trend) = (self.consistent.sweep_backlog(), &mut self.site.background.sweep);
         trend.set(backlog.records);
         trend.set_lag_ms(backlog.lag_ms);

@@ -9,27 +9,27 @@ use super::Node;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::base::time::{Now, Time};
-use crate::client_registry::{self, Presence, Primary};
+use crate::client_registry::{self, Primary, RegistryReplication};
 use crate::cluster::Member;
 use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
 use crate::model::bucket::{Mode, PipelineOrder};
-use crate::protocol::client_registry::{Change, Endpoint, PresenceMessage, Status, Topology};
+use crate::protocol::client_registry::{Change, Endpoint, RegistryMessage, Status, Topology};
 use crate::protocol::effect::{Effect, Outbox};
 
 /// How often a node looks whether it is ready and whether it leads, in milliseconds.
-const LOOK_MS: u64 = 100;
+const CHECK_MS: u64 = 100;
 /// The same for the leaders of database 0's groups, which may be thousands.
-const OWNERS_LOOK_MS: u64 = 500;
+const OWNERS_CHECK_MS: u64 = 500;
 
 /// What a node keeps once it serves clients.
 #[derive(Debug)]
 pub(super) struct Clients {
-    presence: Presence,
+    registry: RegistryReplication,
     primary: Primary,
     topology: Arc<Topology>,
     is_withdrawn: bool,
-    look_at: Time,
-    owners_look_at: Time,
+    check_at: Time,
+    owners_check_at: Time,
 }
 
 impl Node {
@@ -42,12 +42,12 @@ impl Node {
             leads: None,
         };
         self.clients = Some(Clients {
-            presence: Presence::new(status, &mut self.site),
+            registry: RegistryReplication::new(status, &mut self.site),
             primary: Primary::default(),
             topology: Arc::default(),
             is_withdrawn: false,
-            look_at: now.time,
-            owners_look_at: now.time,
+            check_at: now.time,
+            owners_check_at: now.time,
         });
         self.leave(None, out);
     }
@@ -57,52 +57,52 @@ impl Node {
         if let Some(clients) = &mut self.clients {
             clients.is_withdrawn = true;
         }
-        self.look_at_clients_now();
+        self.check_clients_now();
     }
 
-    pub(super) fn on_own_presence(&mut self, changes: Vec<Change>) {
+    pub(super) fn on_own_registry_changes(&mut self, changes: Vec<Change>) {
         if let Some(clients) = &mut self.clients {
-            clients.presence.change(changes, &mut self.site);
+            clients.registry.change(changes, &mut self.site);
         }
     }
 
-    pub(super) fn on_presence(&mut self, from: NodeId, message: PresenceMessage) {
+    pub(super) fn on_registry_message(&mut self, from: NodeId, message: RegistryMessage) {
         let Some(clients) = &mut self.clients else { return };
-        let before = clients.presence.status_of(from).cloned();
-        clients.presence.on_message(from, message, &mut self.site);
-        if clients.presence.status_of(from) != before.as_ref() {
-            self.look_at_clients_now();
+        let before = clients.registry.status_of(from).cloned();
+        clients.registry.on_message(from, message, &mut self.site);
+        if clients.registry.status_of(from) != before.as_ref() {
+            self.check_clients_now();
         }
     }
 
-    pub(super) fn look_at_clients_now(&mut self) {
+    pub(super) fn check_clients_now(&mut self) {
         if let Some(clients) = &mut self.clients {
-            clients.look_at = self.site.now.time;
+            clients.check_at = self.site.now.time;
         }
     }
 
-    /// When `go_on_with_clients` is due.
+    /// When `advance_clients` is due.
     pub(super) fn clients_due(&self) -> Time {
-        self.clients.as_ref().map_or(Time::NEVER, |clients| clients.look_at)
+        self.clients.as_ref().map_or(Time::NEVER, |clients| clients.check_at)
     }
 
-    pub(super) fn go_on_with_clients(&mut self) {
+    pub(super) fn advance_clients(&mut self) {
         let now = self.site.now.time;
-        let Some(mut clients) = self.clients.take_if(|clients| clients.look_at <= now) else {
+        let Some(mut clients) = self.clients.take_if(|clients| clients.check_at <= now) else {
             return;
         };
-        clients.look_at = now.plus_ms(LOOK_MS);
+        clients.check_at = now.plus_ms(CHECK_MS);
         let stops = clients.is_withdrawn.then(|| "the node is stopping".to_owned());
         let waits_for = stops.or_else(|| self.readiness().err()).or_else(|| self.isolation());
         let group = self.followed_group();
         let status = Status {
-            address: Arc::clone(&clients.presence.status().address),
+            address: Arc::clone(&clients.registry.status().address),
             is_ready: waits_for.is_none(),
             leads: group.and_then(|bucket| self.consistent.term_led_in(GroupId::of(bucket))),
         };
-        clients.presence.set_status(status, &mut self.site);
-        clients.presence.go_on(&mut self.site);
-        let statuses = self.statuses(&clients.presence);
+        clients.registry.set_status(status, &mut self.site);
+        clients.registry.advance(&mut self.site);
+        let statuses = self.statuses(&clients.registry);
         let endpoints = statuses.iter().map(|(id, status)| Endpoint {
             id: *id,
             address: Arc::clone(&status.address),
@@ -110,9 +110,9 @@ impl Node {
         });
         let (endpoints, ready) = (Vec::from_iter(endpoints), self.rank(&statuses, group));
         // Clients ask right after an error and perhaps never again, so a node that has gone loses its slots at once.
-        let owners = if now >= clients.owners_look_at || endpoints != clients.topology.endpoints {
-            clients.owners_look_at = now.plus_ms(OWNERS_LOOK_MS);
-            self.look_at_owners(&mut clients.presence, &ready).into()
+        let owners = if now >= clients.owners_check_at || endpoints != clients.topology.endpoints {
+            clients.owners_check_at = now.plus_ms(OWNERS_CHECK_MS);
+            self.check_owners(&mut clients.registry, &ready).into()
         } else {
             Arc::clone(&clients.topology.owners)
         };
@@ -130,15 +130,15 @@ impl Node {
     }
 
     /// Tells the peers which groups of database 0 this node leads, and returns the node for each group's slots.
-    fn look_at_owners(&mut self, presence: &mut Presence, ready: &[NodeId]) -> Vec<(SlotRange, NodeId)> {
+    fn check_owners(&mut self, registry: &mut RegistryReplication, ready: &[NodeId]) -> Vec<(SlotRange, NodeId)> {
         let groups = self.groups_for_cluster_clients();
         let led = groups
             .iter()
             .filter_map(|(id, _)| Some((*id, self.consistent.term_led_in(*id)?)));
-        presence.set_led(led.collect(), &mut self.site);
+        registry.set_led(led.collect(), &mut self.site);
         let ready = ready
             .iter()
-            .filter_map(|node| Some((*node, presence.led_by(*node, &self.site)?)));
+            .filter_map(|node| Some((*node, registry.led_by(*node, &self.site)?)));
         client_registry::owners(&groups, &Vec::from_iter(ready), self.ring().cluster())
     }
 
@@ -194,10 +194,10 @@ impl Node {
 
     /// The statuses of this node and its reachable peers. A peer of release 0.2 reports none, and would refuse ROLE and
     /// CLUSTER.
-    fn statuses(&self, presence: &Presence) -> Vec<(NodeId, Status)> {
-        let of_peer = |node| Some((node, presence.status_of(node)?));
+    fn statuses(&self, registry: &RegistryReplication) -> Vec<(NodeId, Status)> {
+        let of_peer = |node| Some((node, registry.status_of(node)?));
         let peers = self.site.peers.up().filter_map(of_peer);
-        let all = [(self.site.id, presence.status())]
+        let all = [(self.site.id, registry.status())]
             .into_iter()
             .chain(peers.filter(|(_, status)| is_address(&status.address)));
         all.map(|(node, status)| (node, status.clone())).collect()

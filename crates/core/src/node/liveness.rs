@@ -4,7 +4,7 @@
 use super::Node;
 use crate::base::features;
 use crate::base::id::NodeId;
-use crate::cluster::Survey;
+use crate::cluster::LivenessView;
 use crate::gossip::Output;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, Usage};
@@ -25,7 +25,7 @@ impl Node {
             return;
         }
         self.site.peers.set_connected(node, up);
-        self.look_at_clients_now();
+        self.check_clients_now();
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
         // Before this node's greeting: a peer that answers it has then heard that this node is alive, and has said who
@@ -48,7 +48,7 @@ impl Node {
     }
 
     /// Begins a period of gossip if it is time.
-    pub(super) fn go_on_gossiping(&mut self) {
+    pub(super) fn advance_gossip(&mut self) {
         let now = self.site.now.time;
         if now >= self.gossip.next_deadline() {
             self.gossip.raise_boot(self.boots.incarnation());
@@ -113,12 +113,12 @@ impl Node {
 
     /// What this node sees of the members.
     #[must_use]
-    pub fn survey(&self) -> Survey {
-        let mut survey = Survey {
+    pub fn survey(&self) -> LivenessView {
+        let mut view = LivenessView {
             voters: self.group.voters().collect(),
             missing_voters: self.group.voters().filter(|id| !self.is_reachable(*id)).collect(),
             is_leaderless: self.group.is_leaderless(self.site.now.time),
-            ..Survey::default()
+            ..LivenessView::default()
         };
         for id in self.ring().members().iter().map(|member| member.id) {
             let is_own = id == self.site.id;
@@ -127,12 +127,12 @@ impl Node {
             } else {
                 self.load_of(id).unwrap_or_default()
             };
-            survey.away.extend((!is_own && !self.is_reachable(id)).then_some(id));
-            survey.dead.extend((self.liveness(id) == Liveness::Dead).then_some(id));
-            survey.full.extend(load.full.then_some(id));
-            survey.usage.extend(load.usage.map(|usage| (id, usage)));
+            view.away.extend((!is_own && !self.is_reachable(id)).then_some(id));
+            view.dead.extend((self.liveness(id) == Liveness::Dead).then_some(id));
+            view.full.extend(load.full.then_some(id));
+            view.usage.extend(load.usage.map(|usage| (id, usage)));
         }
-        survey
+        view
     }
 
     /// What gossip says of this node.

@@ -11,7 +11,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
 use crate::model::storage::DiskSpace;
-use crate::protocol::client_registry::PresenceMessage;
+use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency};
@@ -125,7 +125,7 @@ impl Node {
             Message::PullReply(reply) => {
                 if self.rebuild.on_page(from, &reply, &mut self.site) {
                     self.local_replica.merge_rebuilt(reply.records, &mut self.site);
-                    self.go_on_rebuilding();
+                    self.advance_rebuild();
                 }
             }
             Message::Pulse => {}
@@ -135,9 +135,9 @@ impl Node {
             Message::Raft(..) => {}
             Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
-            Message::Presence(PresenceMessage::AskRoom) => self.on_room_asked(from),
-            Message::Presence(PresenceMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),
-            Message::Presence(message) => self.on_presence(from, message),
+            Message::Presence(RegistryMessage::AskRoom) => self.on_room_asked(from),
+            Message::Presence(RegistryMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),
+            Message::Presence(message) => self.on_registry_message(from, message),
             Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),
             Message::Gossip(message) => {
                 self.site.stats.gossip_messages += 1;
@@ -277,9 +277,9 @@ impl Node {
     }
 
     /// Why this node does not run a command that was forwarded to it as a replica, or as a fallback.
-    fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, place: RunsAt) -> Option<Refusal> {
+    fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, runs_at: RunsAt) -> Option<Refusal> {
         let site = &self.site;
-        let (is_in_place, can_run) = match place {
+        let (is_in_place, can_run) = match runs_at {
             RunsAt::Fallback => (
                 put::may_be_stamped_by_fallback(command) && site.routing.is_fallback(site.routing.place_of(&plan.key)),
                 can_be_fallback(command, site),

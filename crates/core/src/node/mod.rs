@@ -25,7 +25,7 @@ use std::sync::Arc;
 use crate::available::anti_entropy::AntiEntropy;
 use crate::available::cleanup::Cleanup;
 use crate::available::coordinator::forward::Forwarding;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::{Operation, validate};
 use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
 use crate::available::hinted_handoff::Hints;
@@ -214,9 +214,9 @@ impl Node {
             Input::Leave => self.on_leave(),
             Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
-            Input::Presence(changes) => self.on_own_presence(changes),
+            Input::Presence(changes) => self.on_own_registry_changes(changes),
             Input::Withdraw => self.withdraw(),
-            Input::LookAtClients => self.look_at_clients_now(),
+            Input::LookAtClients => self.check_clients_now(),
             Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
             Input::Tick => self.on_tick(None),
         }
@@ -240,7 +240,7 @@ impl Node {
             self.on_time();
         }
         self.gossip_to_world();
-        self.go_on_with_clients();
+        self.advance_clients();
         self.settle(storage);
         self.let_in();
         self.let_bulk_in();
@@ -279,17 +279,17 @@ impl Node {
     }
 
     /// Begins a command for somebody: here, or at a replica if this node may not run it.
-    fn begin(&mut self, origin: Origin, command: Command, deadline: Time, place: RunsAt) {
+    fn begin(&mut self, origin: Origin, command: Command, deadline: Time, runs_at: RunsAt) {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
         }
-        if place == RunsAt::Anywhere && self.waits_for_ring(&command) {
+        if runs_at == RunsAt::Anywhere && self.waits_for_ring(&command) {
             return self.postponed.push((origin, Box::new(command), deadline));
         }
         let operations_max = match origin {
             Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
             // The items of an admitted batch are admitted too, as long as ids can tell them apart.
-            Origin::Child(..) | Origin::Routine(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
+            Origin::Child(..) | Origin::CoordinatorTask(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
         };
         let Some(id) = self.operations.reserve(operations_max) else {
             self.site.stats.busy += 1;
@@ -298,14 +298,14 @@ impl Node {
             return;
         };
         let meta = Meta { id, origin, deadline };
-        let forward_to = match place {
+        let forward_to = match runs_at {
             RunsAt::Anywhere => self.replicas_to_forward_to(&command),
             RunsAt::Here | RunsAt::Fallback => None,
         };
         let operation = match forward_to {
             Some(replicas) => Forwarding::start(meta, command, &replicas, &mut self.site)
                 .map(|begun| Operation::Forward(Box::new(begun))),
-            None => Operation::start(meta, command, place, &mut self.site),
+            None => Operation::start(meta, command, runs_at, &mut self.site),
         };
         match operation {
             Some(operation) => {
@@ -401,26 +401,26 @@ impl Node {
         self.turn_away_late();
         self.local_replica.turn_away_late(&mut self.site);
         self.refuse_postponed();
-        self.go_on_pacing();
+        self.advance_pacing();
         while let Some(due) = self.site.looks.pop_due(now.time) {
             for id in due {
-                self.site.notify(id, Event::Look);
+                self.site.notify(id, Event::Check);
             }
         }
-        self.go_on_gossiping();
-        self.scrub.go_on(&mut self.site);
-        self.anti_entropy.go_on(&mut self.site);
-        self.hints.go_on(&mut self.site);
-        self.go_on_with_gc();
+        self.advance_gossip();
+        self.scrub.advance(&mut self.site);
+        self.anti_entropy.advance(&mut self.site);
+        self.hints.advance(&mut self.site);
+        self.advance_gc();
         self.cleanup
-            .go_on(|key| self.local_replica.is_busy_with(key), &mut self.site);
-        self.go_on_settling();
-        self.group.go_on(&mut self.site);
+            .advance(|key| self.local_replica.is_busy_with(key), &mut self.site);
+        self.advance_settling();
+        self.group.advance(&mut self.site);
         if now.time >= self.rebuild.due().min(self.housekeeping_at) {
-            self.go_on_rebuilding();
+            self.advance_rebuild();
         }
         if now.time >= self.moves.due.min(self.housekeeping_at) {
-            self.go_on_moving();
+            self.advance_moves();
         }
         if now.time < self.housekeeping_at {
             return;
@@ -429,12 +429,12 @@ impl Node {
         self.site.on_housekeeping();
         self.judge_disk();
         self.local_replica.tighten();
-        self.look_at_transfers();
-        self.look_at_sweeps();
+        self.check_transfers();
+        self.check_sweeps();
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
         });
-        self.boots.go_on(&mut self.site);
+        self.boots.advance(&mut self.site);
         let replica = &self.local_replica;
         (self.site).age_writes(replica.last_commit(), |commit| replica.is_answered_up_to(commit));
         self.tombstone_gc.on_tick(&mut self.site);
@@ -519,11 +519,11 @@ impl Node {
             }
             return self.anti_entropy.on_event(id, event, &mut self.site);
         };
-        if operation.on(event, &mut self.site) == Progress::Done {
+        if operation.on(event, &mut self.site) == OperationProgress::Done {
             self.operations.remove(id);
         }
         if let Some(next) = self.site.memory_budget.next() {
-            self.site.notify(next, Event::Look);
+            self.site.notify(next, Event::Check);
         }
     }
 
@@ -540,7 +540,7 @@ impl Node {
                     .send(&[node], Message::ForwardReply(message::ForwardReply { op, outcome }));
             }
             Origin::Child(parent, index) => self.site.notify(parent, Event::Child(index, outcome)),
-            Origin::Routine(id, call) => self.consistent.on_routine_call(id, call, &outcome, &mut self.site),
+            Origin::CoordinatorTask(id, call) => self.consistent.on_task_call(id, call, &outcome, &mut self.site),
             Origin::Part(id, part) => self.consistent.on_part(id, part, outcome, &mut self.site),
             Origin::Nobody => {}
         }

@@ -52,18 +52,18 @@ impl Node {
         let mut parts = ring.cluster().parts();
         let are_others_copying = parts.any(|part| is_copied_by_other(self.site.id, part));
         self.moves.is_ending = !are_others_copying && !ring.cluster().is_at_rest();
-        self.look_at_moves_soon();
+        self.check_moves_soon();
     }
 
-    fn look_at_moves_soon(&mut self) {
+    fn check_moves_soon(&mut self) {
         let is_working = !self.rebuild.is_idle() || !self.cleanup.is_idle();
-        self.moves.look_soon(is_working, &self.site);
+        self.moves.check_soon(is_working, &self.site);
     }
 
     /// Cleanup has got a page. After its last one, no step has to wait for further ones.
     pub(super) fn on_cleaned(&mut self) {
         if self.cleanup.is_idle() && self.moves.batches_proposals() {
-            self.look_at_moves_soon();
+            self.check_moves_soon();
         }
     }
 
@@ -126,7 +126,7 @@ impl Node {
 
     /// All that was to be read of a place is here, durably.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
-        self.look_at_moves_soon();
+        self.check_moves_soon();
         if aim == Aim::FirstCopy || self.site.replica_states.is_complete(place) {
             self.moves.copied.insert(place);
             return;
@@ -158,13 +158,13 @@ impl Node {
         if self.site.replica_states.of(place) == Some(ReplicaState::Clearing) {
             self.cleanup.add(place, Extent::Everything);
         }
-        self.look_at_moves_soon();
+        self.check_moves_soon();
     }
 
     /// Finishes the cleanup of places that are clear, and proposes all steps that are ready.
-    pub(super) fn go_on_moving(&mut self) {
+    pub(super) fn advance_moves(&mut self) {
         if self.site.now.time < self.moves.due && self.moves.batches_proposals() {
-            return self.look_at_moves_soon();
+            return self.check_moves_soon();
         }
         self.moves.due = Time::NEVER;
         let is_clear = |place: &Place| self.moves.is_saved(*place) && self.cleanup.is_clear(*place);

@@ -29,15 +29,15 @@ impl Node {
         self.site.stats.peer_requests += u64::from(is_request);
     }
 
-    pub(super) fn go_on_pacing(&mut self) {
+    pub(super) fn advance_pacing(&mut self) {
         let (now, requests) = (self.site.now.time, self.requests_so_far());
         self.site
             .background
-            .go_on(now, requests, self.admission.is_pressed(now));
+            .advance(now, requests, self.admission.is_pressed(now));
     }
 
     /// Runs with the housekeeping.
-    pub(super) fn look_at_transfers(&mut self) {
+    pub(super) fn check_transfers(&mut self) {
         self.moves.note_requests(self.requests_so_far());
         self.cleanup.is_spread = self.moves.batches_proposals();
         let of_partitions = self.rebuild.records_left() + self.cleanup.records_left();

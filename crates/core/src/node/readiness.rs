@@ -16,7 +16,7 @@ impl Node {
         if self.site.out_of_service {
             return Err("the store is out of service: restart the node".into());
         }
-        if !self.site.is_clock_sound() {
+        if !self.site.is_clock_healthy() {
             return Err(format!(
                 "the clock is {} ms off its peers'",
                 self.site.peers.clock_skew_ms(self.site.now)
@@ -99,7 +99,7 @@ impl Node {
     /// A group without a leader does not count: it must not take this node away from the clients of other buckets.
     fn group_being_copied(&self) -> Option<&str> {
         let cluster = self.ring().cluster();
-        let lacking = self.consistent.unsound_views(&self.site).find(|group| {
+        let lacking = self.consistent.unhealthy_views(&self.site).find(|group| {
             let part = cluster.place_of_group(group.id).and_then(|place| cluster.part(place));
             let stays =
                 part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());

@@ -188,7 +188,7 @@ impl Node {
     }
 
     /// Asks for the next pages; a copy is complete once all of them are durable here.
-    pub(super) fn go_on_rebuilding(&mut self) {
+    pub(super) fn advance_rebuild(&mut self) {
         for (place, aim) in self.rebuild.take_pulled(|place| self.local_replica.is_merging(place)) {
             if self.local_replica.take_missed(place) {
                 self.rebuild.begin_again(place, aim, &self.site);
@@ -196,7 +196,7 @@ impl Node {
                 self.on_pulled(place, aim);
             }
         }
-        self.rebuild.go_on(self.local_replica.pages_merging(), &mut self.site);
+        self.rebuild.advance(self.local_replica.pages_merging(), &mut self.site);
     }
 
     /// This node's disk has lost data, so nothing on it can be relied on.

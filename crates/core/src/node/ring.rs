@@ -62,7 +62,7 @@ impl Node {
 
     fn wake_operations(&mut self) {
         for id in self.operations.ids() {
-            self.site.notify(id, Event::Look);
+            self.site.notify(id, Event::Check);
         }
     }
 

@@ -48,12 +48,12 @@ impl Copies for Held<'_> {
 }
 
 impl Node {
-    pub(super) fn go_on_with_gc(&mut self) {
+    pub(super) fn advance_gc(&mut self) {
         let mut held = Held {
             local_replica: &mut self.local_replica,
             hints: &self.hints,
         };
-        self.tombstone_gc.go_on(&mut held, &mut self.site);
+        self.tombstone_gc.advance(&mut held, &mut self.site);
     }
 
     pub(super) fn on_gc_message(&mut self, from: NodeId, message: GcMessage) {
@@ -103,7 +103,7 @@ impl Node {
     }
 
     /// Settles once everything is known.
-    pub(super) fn go_on_settling(&mut self) {
+    pub(super) fn advance_settling(&mut self) {
         let Some(collected) = self.quarantine.take_known(&self.cleanup, &self.site) else {
             return;
         };

@@ -162,7 +162,7 @@ impl Node {
 
     /// For tests of the fences: this node lets no updates end before a partition gets another primary replica.
     pub fn skip_handovers(&mut self) {
-        self.site.handovers.patience_ms = 0;
+        self.site.handovers.timeout_ms = 0;
     }
 
     /// Changes how long contexts may grow: for tests.
@@ -292,7 +292,7 @@ impl Node {
     /// How much less than usual this node trusts its suspicions of others: 1 is full trust.
     #[must_use]
     pub fn patience(&self) -> f64 {
-        self.gossip.patience()
+        self.gossip.timeout_factor()
     }
 
     /// The current actor epoch, for `/v1/status`.
@@ -316,7 +316,7 @@ impl Node {
     /// False while this node's clock is too far off its peers': it neither stamps nor lets keys expire.
     #[must_use]
     pub fn is_clock_sound(&self) -> bool {
-        self.site.is_clock_sound()
+        self.site.is_clock_healthy()
     }
 
     /// If times to live are counted from the peers' clocks: what those said at `Time(0)`.

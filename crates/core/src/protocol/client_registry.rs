@@ -9,6 +9,9 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::NodeId;
 use crate::base::packed::{Packed, enums, structs};
 
+#[doc(hidden)]
+pub use self::RegistryMessage as PresenceMessage;
+
 /// A key of a node's table, and its new value. `None` removes the key.
 pub type Change = (Bytes, Option<Bytes>);
 
@@ -17,7 +20,7 @@ pub type Change = (Bytes, Option<Bytes>);
 pub struct Version {
     /// Drawn when the node starts.
     pub run: u64,
-    /// How many `PresenceMessage::Changes` it has sent since.
+    /// How many `RegistryMessage::Changes` it has sent since.
     pub number: u64,
 }
 
@@ -33,7 +36,7 @@ pub struct Status {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum PresenceMessage {
+pub enum RegistryMessage {
     /// What leads to this version from the one before it.
     Changes(Version, Status, Vec<Change>),
     /// This is the latest version. It shows a peer that the last changes were lost.
@@ -79,7 +82,7 @@ structs! {
 }
 
 enums! {
-    PresenceMessage {
+    RegistryMessage {
         1 Changes { 0 version 1 status 2 changes }
         2 Heartbeat { 0 version }
         3 Ask { 0 after }
@@ -144,12 +147,12 @@ mod tests {
 
     #[test]
     fn the_messages_about_room_have_these_bytes_for_ever() {
-        let room = PresenceMessage::Room(Room {
+        let room = RegistryMessage::Room(Room {
             has_clients: true,
             bytes_per_second: 9,
         });
         for (message, bytes) in [
-            (PresenceMessage::AskRoom, &b"\x01\x05"[..]),
+            (RegistryMessage::AskRoom, &b"\x01\x05"[..]),
             (room, b"\x01\x06\x01\x09"),
         ] {
             assert_eq!(to_bytes(1, &message)[..], *bytes);
@@ -165,7 +168,7 @@ mod tests {
             leads: Some((3, 4)),
         };
         let changes = vec![("a".into(), Some("v".into())), ("b".into(), None)];
-        let message = PresenceMessage::Changes(Version { run: 7, number: 2 }, status, changes);
+        let message = RegistryMessage::Changes(Version { run: 7, number: 2 }, status, changes);
         let bytes = to_bytes(1, &message);
         assert_eq!(
             bytes[..],
@@ -173,9 +176,9 @@ mod tests {
         );
         assert_eq!(from_bytes(1, &bytes), Some(message));
         for at in 0..bytes.len() {
-            assert_eq!(from_bytes::<PresenceMessage>(1, &bytes[..at]), None);
+            assert_eq!(from_bytes::<RegistryMessage>(1, &bytes[..at]), None);
             for byte in 0..=u8::MAX {
-                from_bytes::<PresenceMessage>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+                from_bytes::<RegistryMessage>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
             }
         }
     }

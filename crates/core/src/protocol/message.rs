@@ -63,7 +63,7 @@ pub enum Message {
     /// Consistent buckets, and messages for subscribers.
     Consistent(crate::protocol::consistent::ConsistentMessage),
     /// The clients of a node.
-    Presence(crate::protocol::client_registry::PresenceMessage),
+    Presence(crate::protocol::client_registry::RegistryMessage),
 }
 
 /// Which messages leave first where several wait.

@@ -6,7 +6,7 @@ use std::iter::once;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, MemberId, Position, Rpc, Start};
-use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
+use crate::raft::{ELECTION_TIMEOUT_MS, LEAP_MAX, Raft, Role};
 
 /// What a follower knows of the present term.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ impl Append {
     }
 
     /// Whether a leader of this term can have sent it: terms never decrease.
-    fn is_sound(&self, term: u64) -> bool {
+    fn is_valid(&self, term: u64) -> bool {
         let terms = self.entries.iter().map(|entry| entry.term);
         once(self.previous.term).chain(terms).chain(once(term)).is_sorted()
     }
@@ -44,14 +44,14 @@ impl Append {
 impl Raft {
     pub(super) fn on_append(&mut self, now: Time, from: MemberId, append: Append, out: &mut Vec<Effect>) {
         // A term has one leader: any other member that claims to be it is wrong.
-        if self.leader().is_some_and(|leader| leader != from) || !append.is_sound(self.ballot.term) {
+        if self.leader().is_some_and(|leader| leader != from) || !append.is_valid(self.ballot.term) {
             return;
         }
         let mut following = match std::mem::replace(&mut self.role, Role::Following(Following::default())) {
             Role::Following(following) => following,
             Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => Following::default(),
         };
-        self.loyal_until = now.plus_ms(PATIENCE_MS);
+        self.loyal_until = now.plus_ms(ELECTION_TIMEOUT_MS);
         self.rest(now);
         following.leader = Some(from);
         following.heard_at = Some(now);
@@ -143,8 +143,8 @@ impl Raft {
     /// which no leader replicates.
     pub fn learn(&mut self, previous: u64, entries: Vec<Entry>, out: &mut Vec<Effect>) {
         let term = entries.last().map_or(0, |last| last.term);
-        let is_sound = entries.iter().map(|entry| entry.term).is_sorted();
-        if !is_sound || previous > self.commit || term > self.ballot.term.saturating_add(LEAP_MAX) {
+        let is_valid = entries.iter().map(|entry| entry.term).is_sorted();
+        if !is_valid || previous > self.commit || term > self.ballot.term.saturating_add(LEAP_MAX) {
             return;
         }
         if term > self.ballot.term {

@@ -4,7 +4,7 @@
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
-use crate::raft::{PATIENCE_MS, Raft, Role};
+use crate::raft::{ELECTION_TIMEOUT_MS, Raft, Role};
 
 /// The direction in which the link to another node carries bytes, but no recent message.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ impl Raft {
             _ if self.is_quiescent => {}
             (Role::Leading(leadership), _) => {
                 for peer in leadership.peers.iter_mut().filter(|peer| peer.member_id.node == node) {
-                    if peer.heard_at.is_some_and(|at| now < at.plus_ms(PATIENCE_MS)) {
+                    if peer.heard_at.is_some_and(|at| now < at.plus_ms(ELECTION_TIMEOUT_MS)) {
                         peer.heard_at = Some(now);
                     }
                 }
@@ -30,7 +30,7 @@ impl Raft {
             (Role::Following(following), Lag::Inbound { excuses_since }) => {
                 let is_of_leader = following.leader.is_some_and(|leader| leader.node == node);
                 if is_of_leader && following.heard_at.is_some_and(|at| at >= excuses_since) {
-                    self.loyal_until = now.plus_ms(PATIENCE_MS);
+                    self.loyal_until = now.plus_ms(ELECTION_TIMEOUT_MS);
                     self.rest(now);
                 }
             }

@@ -9,7 +9,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, MemberId, Message, Position, Rpc};
-use crate::raft::{ABANDONED_MS, HEARTBEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
+use crate::raft::{ABANDONED_MS, ELECTION_TIMEOUT_MS, HEARTBEAT_MS, Raft, Read, Refusal, Role, agreed};
 
 /// What a leader knows of its term.
 #[derive(Debug)]
@@ -200,8 +200,8 @@ impl Raft {
         let is_new = leadership.confirmed == 0 && now < leadership.began_at.plus_ms(ABANDONED_MS);
         // After a pause the answers may wait in this node's own sockets.
         let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
-        let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
-        if !is_new && !leadership.hears(self.log.voters(), patience_ms, now) {
+        let timeout_ms = if is_late { ABANDONED_MS } else { ELECTION_TIMEOUT_MS };
+        if !is_new && !leadership.hears(self.log.voters(), timeout_ms, now) {
             // Clients are better served by an error, and by whichever leader the others elect. If those still hear this
             // member, its pre-vote tells them to wait no longer.
             self.give_up();

@@ -8,7 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::leader::{Leadership, Successor};
 use crate::raft::message::{Content, Effect, MemberId, Rpc};
-use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
+use crate::raft::{ELECTION_TIMEOUT_MS, Goal, Raft, Role};
 
 impl Raft {
     /// Sets the desired membership. Every member is told; the leader moves towards it step by step.
@@ -59,7 +59,7 @@ impl Raft {
         let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
         // A member id whose node now answers under another id has no records, and makes every majority harder to reach.
-        let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], PATIENCE_MS, now);
+        let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], ELECTION_TIMEOUT_MS, now);
         let is_dead =
             |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
         let purged = voters
@@ -71,7 +71,7 @@ impl Raft {
         let next = purged
             .chain(larger)
             .chain(smaller.filter(|_| may_leave))
-            .find(|next: &Vec<MemberId>| leadership.hears(next, PATIENCE_MS, now));
+            .find(|next: &Vec<MemberId>| leadership.hears(next, ELECTION_TIMEOUT_MS, now));
         if let Some(next) = next {
             self.write(Content::Voters(next), out);
             self.meet();
@@ -102,7 +102,7 @@ impl Raft {
             && self.log.voters().contains(&to)
             && let Role::Leading(leadership) = &mut self.role
         {
-            let until = now.plus_ms(PATIENCE_MS);
+            let until = now.plus_ms(ELECTION_TIMEOUT_MS);
             leadership.successor = Some(Successor { member_id: to, until });
             self.press(out);
         }
@@ -152,7 +152,7 @@ impl Raft {
             let Role::Leading(leadership) = &self.role else {
                 return false;
             };
-            let is_heard = self.is_quiescent || leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
+            let is_heard = self.is_quiescent || leadership.hears(&[*member_id], ELECTION_TIMEOUT_MS / 2, now);
             leadership.successor.is_none()
                 && *member_id != self.member_id
                 && is_heard

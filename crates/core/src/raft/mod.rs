@@ -39,10 +39,12 @@ pub(crate) use crate::raft::timing::Timing;
 pub(crate) const HEARTBEAT_MS: u64 = 250;
 /// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A
 /// leader that has not heard a majority for as long steps down.
-pub const PATIENCE_MS: u64 = 1_500;
+pub const ELECTION_TIMEOUT_MS: u64 = 1_500;
+#[doc(hidden)]
+pub use self::ELECTION_TIMEOUT_MS as PATIENCE_MS;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom
 /// start at once.
-const SILENCE_MS: u64 = PATIENCE_MS;
+const SILENCE_MS: u64 = ELECTION_TIMEOUT_MS;
 /// The same if the connection to the leader broke: it has most likely died.
 const BROKEN_MS: u64 = 100;
 /// A leader that is new, or was paused itself, waits this long for a majority, in milliseconds.

@@ -50,7 +50,7 @@ pub(crate) struct Boots {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DiskFinding {
     /// Nothing is wrong.
-    Sound,
+    Healthy,
     /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
     Regressed,
 }
@@ -122,7 +122,7 @@ impl Boots {
 
     /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are
     /// done.
-    pub(crate) fn go_on(&self, site: &mut Site) {
+    pub(crate) fn advance(&self, site: &mut Site) {
         let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
         let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
         for peer in strangers {
@@ -213,7 +213,7 @@ impl Boots {
     /// What a peer remembers of this node.
     pub(crate) fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
         if reply.nonce != self.nonce() {
-            return DiskFinding::Sound;
+            return DiskFinding::Healthy;
         }
         if !reply.regressed {
             site.peers.set_accepting(from, true);
@@ -246,7 +246,7 @@ impl Boots {
                 site.stamper.resume(&marker);
             }
         }
-        DiskFinding::Sound
+        DiskFinding::Healthy
     }
 
     /// True if this answers the current boot's greeting.

@@ -16,7 +16,7 @@ use crate::cluster::{self, Change, Cluster, Move, Part, Replicas, Stage, Step};
 use crate::site::Site;
 
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
-const LOOK_AFTER_MS: u64 = 100;
+const CHECK_AFTER_MS: u64 = 100;
 /// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall
 /// clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew
 /// only costs the batching.
@@ -142,7 +142,7 @@ impl Moves {
     }
 
     /// A step may be ready. `is_working`: this node pulls or cleans up, and so will have further steps.
-    pub(crate) fn look_soon(&mut self, is_working: bool, site: &Site) {
+    pub(crate) fn check_soon(&mut self, is_working: bool, site: &Site) {
         let ms = if self.batches_proposals() {
             let are_more_coming = is_working || !self.is_ending;
             let interval_ms = if are_more_coming {
@@ -152,7 +152,7 @@ impl Moves {
             };
             interval_ms - site.now.wall.0 % interval_ms
         } else {
-            LOOK_AFTER_MS
+            CHECK_AFTER_MS
         };
         self.due = self.due.min(site.now.time.plus_ms(ms));
     }

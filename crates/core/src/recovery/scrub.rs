@@ -142,7 +142,7 @@ impl Scrub {
     }
 
     /// Asks for the next part if it is time for it.
-    pub(crate) fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn advance(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::Scrub);
         if !site.out_of_service && self.runs.begins(&pace) {
             self.due = site.now.time;
@@ -361,8 +361,8 @@ mod tests {
         while scrub.progress().ended.is_none() {
             site.now.wall.0 += site.now.time.ms_until(scrub.due());
             site.now.time = scrub.due();
-            site.background.go_on(site.now.time, read, true);
-            scrub.go_on(&mut site);
+            site.background.advance(site.now.time, read, true);
+            scrub.advance(&mut site);
             read += PART_BYTES;
             let of_records = read.saturating_sub(file_bytes) / 4;
             let part = Scrubbed {

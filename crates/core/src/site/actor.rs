@@ -135,8 +135,8 @@ impl Stamper {
             let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
             // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has
             // replaced them.
-            let is_sound = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
-            is_of_this_actor_epoch && !self.collected.contains(actor.key_epoch) && is_sound()
+            let is_valid = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
+            is_of_this_actor_epoch && !self.collected.contains(actor.key_epoch) && is_valid()
         };
         let continued = match lineage {
             Lineage::Kept(last) => last.map(|dot| dot.actor).filter(mine),

@@ -250,10 +250,10 @@ impl Background {
 
     /// Follows the feedback. `requests` counts the reads and writes that this node has taken part in since its start,
     /// and `are_queueing` is true while some wait to be admitted.
-    pub(crate) fn go_on(&mut self, now: Time, requests: u64, are_queueing: bool) {
-        if self.controller.go_on(now, requests, are_queueing) {
-            self.trends.iter_mut().for_each(|trend| trend.go_on(now));
-            self.sweep.go_on(now);
+    pub(crate) fn advance(&mut self, now: Time, requests: u64, are_queueing: bool) {
+        if self.controller.advance(now, requests, are_queueing) {
+            self.trends.iter_mut().for_each(|trend| trend.advance(now));
+            self.sweep.advance(now);
             self.follow_gc_backlog(now);
             self.share_out();
         }
@@ -387,7 +387,7 @@ mod tests {
         let mut background = Background::default();
         for second in 0..=seconds {
             background.set_backlog(Work::TombstoneGc, dead(second));
-            background.go_on(Time(second * 1_000_000), second, are_queueing);
+            background.advance(Time(second * 1_000_000), second, are_queueing);
         }
         Work::ALL.map(|work| background.pace(work).rate() as f64 / f64::from(1 << 20))
     }
@@ -405,7 +405,7 @@ mod tests {
         for second in 0..40_000 {
             dead = (dead + (20 << 10)).saturating_sub(background.tombstone_gc.rate() >> 10);
             background.set_backlog(Work::TombstoneGc, dead);
-            background.go_on(Time(second * 1_000_000), second, true);
+            background.advance(Time(second * 1_000_000), second, true);
             let half = &mut highest[second as usize / 20_000];
             *half = dead.max(*half);
         }

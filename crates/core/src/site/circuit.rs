@@ -97,7 +97,7 @@ impl Circuit {
     }
 
     /// Checks for overdue answers.
-    fn look(&mut self, now: Time) {
+    fn check(&mut self, now: Time) {
         while let Some(&(_, _, asked_at)) = self.in_flight.front()
             && now > asked_at.plus_ms(LOST_MS)
         {
@@ -114,7 +114,7 @@ impl Circuit {
     }
 
     fn is_avoided(&mut self, now: Time) -> bool {
-        self.look(now);
+        self.check(now);
         let limit = if self.is_open { 1 } else { self.limit as usize };
         let is_avoided = self.says_slow || self.in_flight.len() >= limit;
         self.avoided += u64::from(is_avoided);
@@ -262,7 +262,7 @@ impl Circuits {
     /// Updates the circuits of peers that no read is asking.
     pub fn on_tick(&mut self, now: Time) {
         for circuit in self.circuits.values_mut() {
-            circuit.look(now);
+            circuit.check(now);
         }
     }
 

@@ -42,12 +42,12 @@ impl Site {
 
     /// Compares the clock with those of the peers; an unsound one stamps nothing and lets nothing expire.
     pub(crate) fn judge_clock(&mut self) {
-        let sound = self.peers.is_clock_sound(self.now);
-        if self.clock_sound && !sound {
+        let is_healthy = self.peers.is_clock_healthy(self.now);
+        if self.clock_healthy && !is_healthy {
             let ms = self.peers.clock_skew_ms(self.now);
             self.notice(Notice::ClockSkew { ms });
         }
-        self.clock_sound = sound;
+        self.clock_healthy = is_healthy;
         self.clock_error_ms = self.peers.clock_error_ms(self.now);
         let reached = self.peers.majority_hlc(self.clock.reported());
         self.clock.follow_majority(self.now.wall, reached);
@@ -79,14 +79,14 @@ impl Site {
 
     /// True if this node's clock is near enough to its peers'.
     #[must_use]
-    pub fn is_clock_sound(&self) -> bool {
-        self.clock_sound
+    pub fn is_clock_healthy(&self) -> bool {
+        self.clock_healthy
     }
 
     /// The moment by which expiry is judged: nothing expires while this node's clock is unsound.
     #[must_use]
     pub(crate) fn expiry_wall(&self) -> Wall {
-        if self.clock_sound { self.now.wall } else { Wall(0) }
+        if self.clock_healthy { self.now.wall } else { Wall(0) }
     }
 
     /// The moment from which times to live are counted: this node's clock, or its peers' if they are far from it.

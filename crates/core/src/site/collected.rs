@@ -31,7 +31,7 @@ pub(crate) struct Collected {
 
 impl Collected {
     /// Forgets the span before this one, if this one is over.
-    pub(super) fn go_on(&mut self, now: Time) {
+    pub(super) fn advance(&mut self, now: Time) {
         let is_over = now >= self.span_ends_at && !active(Mutant::CollectedForEver);
         if is_over || self.current.len() >= SPAN_RECORDS_MAX {
             self.previous = std::mem::take(&mut self.current);
@@ -59,7 +59,7 @@ impl Site {
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));
         let proves_age = self.routing.ring().cluster().has_feature(features::UPKEEP);
         if is_agreed && proves_age {
-            self.collected.go_on(self.now.time);
+            self.collected.advance(self.now.time);
             let hashes = records.iter().map(|(_, hash)| (*hash as u64, ()));
             self.collected.current.extend(hashes);
         }

@@ -20,7 +20,7 @@ pub(crate) const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 /// A slice is due once this part of its bytes is garbage.
 const GARBAGE_PART: u128 = 8;
 /// Less garbage waits as long as it would take to scan all slices at this rate.
-const PATIENT_BYTES_PER_SECOND: u64 = 1 << 20;
+const DELAY_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Some deaths are not expected, such as that of a field which arrives after its key's delete. So any slice is scanned
 /// again after this long, in milliseconds.
 const UNEXPECTED_MS: u64 = 24 * 3_600_000;
@@ -98,13 +98,13 @@ impl Slice {
         records
     }
 
-    fn is_due(&self, patience_ms: u64, now: Time) -> bool {
+    fn is_due(&self, delay_ms: u64, now: Time) -> bool {
         if now < self.first {
             return false;
         }
         let dying: u128 = self.dying.iter().copied().map(u128::from).sum();
         let garbage_bytes = u128::from(self.dying_bytes) * u128::from(self.garbage(now)) / dying.max(1);
-        garbage_bytes * GARBAGE_PART >= u128::from(self.bytes) || self.first.plus_ms(patience_ms) <= now
+        garbage_bytes * GARBAGE_PART >= u128::from(self.bytes) || self.first.plus_ms(delay_ms) <= now
     }
 }
 
@@ -156,7 +156,7 @@ pub struct Deaths {
     partitions: Partitions,
     places: FastMap<Place, Expected>,
     /// How long a slice with little garbage waits, in milliseconds.
-    patience_ms: u64,
+    delay_ms: u64,
 }
 
 impl Deaths {
@@ -164,7 +164,7 @@ impl Deaths {
         Self {
             partitions,
             places: FastMap::default(),
-            patience_ms: 0,
+            delay_ms: 0,
         }
     }
 
@@ -192,12 +192,12 @@ impl Deaths {
     }
 
     /// Adapts the patience to the size of the data, and returns the garbage in the slices that are due, in records.
-    pub(crate) fn look(&mut self, now: Time) -> u64 {
+    pub(crate) fn check(&mut self, now: Time) -> u64 {
         let slices = || self.places.values().flat_map(|place| &place.slices);
-        let patience_ms = slices().map(|slice| slice.bytes).sum::<u64>() / (PATIENT_BYTES_PER_SECOND / 1_000);
-        let due = slices().filter(|slice| slice.is_due(patience_ms, now));
+        let delay_ms = slices().map(|slice| slice.bytes).sum::<u64>() / (DELAY_BYTES_PER_SECOND / 1_000);
+        let due = slices().filter(|slice| slice.is_due(delay_ms, now));
         let garbage = due.map(|slice| slice.garbage(now)).sum();
-        self.patience_ms = patience_ms;
+        self.delay_ms = delay_ms;
         garbage
     }
 
@@ -231,8 +231,8 @@ impl Deaths {
         if is_whole {
             expected.rests_until = now;
         }
-        let patience_ms = self.patience_ms;
-        let is_due = |slice: &Slice| is_whole || slice.is_due(patience_ms, now);
+        let delay_ms = self.delay_ms;
+        let is_due = |slice: &Slice| is_whole || slice.is_due(delay_ms, now);
         if now < expected.rests_until || !expected.slices.iter().any(is_due) {
             return None;
         }
@@ -401,7 +401,7 @@ mod tests {
             }
             deaths.end_scan(PLACE);
         }
-        deaths.look(second(0));
+        deaths.check(second(0));
         deaths
     }
 
@@ -423,8 +423,8 @@ mod tests {
     #[test]
     fn slices_are_due_once_an_eighth_of_them_has_died() {
         let mut deaths = scanned(|number| Some(number % 100 * 40));
-        assert_eq!(deaths.look(second(400)), 0);
-        let garbage = deaths.look(second(600));
+        assert_eq!(deaths.check(second(400)), 0);
+        let garbage = deaths.check(second(600));
         assert!((RECORDS / 8..RECORDS / 5).contains(&garbage), "{garbage}");
     }
 
@@ -433,6 +433,6 @@ mod tests {
         let mut deaths = scanned(|_| Some(1));
         let covered = deaths.begin_scan(PLACE, false, second(100)).expect("it is due");
         deaths.abandon_scan(covered, key(RECORDS / 2 + 50).as_bytes());
-        assert_eq!(deaths.look(second(100)), RECORDS / 2);
+        assert_eq!(deaths.check(second(100)), RECORDS / 2);
     }
 }

@@ -30,7 +30,7 @@ pub enum Event {
     /// A part of a batch is done.
     Child(usize, Outcome),
     /// A timer that the operation set to check for outstanding answers.
-    Look,
+    Check,
     /// Its time is up.
     Deadline,
 }

@@ -9,7 +9,7 @@ use crate::base::time::Time;
 use crate::cluster::PartId;
 
 /// The longest that updates are held back, in milliseconds. Other replicas wait one proposal interval longer.
-const PATIENCE_MS: u64 = 1_000;
+const TIMEOUT_MS: u64 = 1_000;
 
 /// The partitions whose next step gives them another primary replica.
 #[derive(Debug)]
@@ -17,14 +17,14 @@ pub struct Handovers {
     /// Since when the step is ready, by place and epoch.
     since: BTreeMap<(PartId, u64), Time>,
     /// With 0 nobody waits.
-    pub patience_ms: u64,
+    pub timeout_ms: u64,
 }
 
 impl Default for Handovers {
     fn default() -> Self {
         Self {
             since: BTreeMap::new(),
-            patience_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
         }
     }
 }
@@ -40,14 +40,14 @@ impl Handovers {
     /// Until when updates and the other replicas wait for the step; `None` if they don't.
     #[must_use]
     pub(crate) fn waits_until(&self, place: PartId, epoch: u64, now: Time) -> Option<Time> {
-        Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)
+        Some(self.since.get(&(place, epoch))?.plus_ms(self.timeout_ms)).filter(|until| now < *until)
     }
 
     /// True while the step waits for updates in flight. They get half of the time, and the cluster group the other
     /// half.
     #[must_use]
     pub fn is_draining(&self, place: PartId, epoch: u64, now: Time) -> bool {
-        self.waits_until(place, epoch, now.plus_ms(self.patience_ms / 2))
+        self.waits_until(place, epoch, now.plus_ms(self.timeout_ms / 2))
             .is_some()
     }
 }

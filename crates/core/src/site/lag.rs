@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::PATIENCE_MS;
+use crate::raft::ELECTION_TIMEOUT_MS;
 
 /// The sender's clock is followed in steps of at least so many milliseconds.
 const STEP_MS: u64 = 100;
@@ -17,8 +17,8 @@ const LAG_MS_MAX: u64 = TIMEOUT_MS_MAX as u64;
 
 /// How far the messages of one peer have come, by its own clock.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
-    /// The steps that span the last [`PATIENCE_MS`] of the peer's clock, oldest first.
+pub(crate) struct LinkProgress {
+    /// The steps that span the last [`ELECTION_TIMEOUT_MS`] of the peer's clock, oldest first.
     steps: VecDeque<Step>,
 }
 
@@ -28,7 +28,7 @@ struct Step {
     arrived_at: Time,
 }
 
-impl Progress {
+impl LinkProgress {
     /// Control messages overtake all others and keep their order, so only they show that a clock has stepped back.
     pub(crate) fn on_message(&mut self, sent_ms: u64, is_control: bool, now: Time) {
         if is_control && self.steps.back().is_some_and(|last| sent_ms < last.sent_ms) {
@@ -38,7 +38,11 @@ impl Progress {
         if self.steps.back().is_some_and(|last| !is_older_by(last, STEP_MS)) {
             return;
         }
-        while self.steps.get(1).is_some_and(|next| is_older_by(next, PATIENCE_MS)) {
+        while self
+            .steps
+            .get(1)
+            .is_some_and(|next| is_older_by(next, ELECTION_TIMEOUT_MS))
+        {
             self.steps.pop_front();
         }
         let arrived_at = now;
@@ -68,8 +72,8 @@ mod tests {
     }
 
     /// A message every 10 ms for five seconds, from a clock that is an hour ahead.
-    fn steady() -> Progress {
-        let mut progress = Progress::default();
+    fn steady() -> LinkProgress {
+        let mut progress = LinkProgress::default();
         for ms in (0..=5_000).step_by(10) {
             progress.on_message(3_600_000 + ms, true, at(ms));
             assert_eq!(progress.lag_excuses_since(at(ms)), None);

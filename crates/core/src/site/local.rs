@@ -26,7 +26,7 @@ pub enum Origin {
     /// A batch of this node.
     Child(OpId, usize),
     /// A routine of this node that works on a split bucket, and which of its calls this is.
-    Routine(u64, u32),
+    CoordinatorTask(u64, u32),
     /// A pipeline that this node has divided by group, and which of its parts this is.
     Part(u64, u32),
     /// Nobody: the node works for itself.

@@ -164,7 +164,7 @@ pub struct Site {
     /// This node runs on an older disk and does not know yet what was collected since: it stamps nothing and takes no
     /// hints.
     pub is_unsettled: bool,
-    clock_sound: bool,
+    clock_healthy: bool,
     clock_error_ms: i64,
     /// When the wall clock last jumped.
     jumped_at: Option<Time>,
@@ -232,7 +232,7 @@ impl Site {
             context_limits: ContextLimits::default(),
             long_context: None,
             is_unsettled: false,
-            clock_sound: true,
+            clock_healthy: true,
             clock_error_ms: 0,
             jumped_at: None,
             full_disks: BTreeSet::new(),
@@ -282,7 +282,7 @@ impl Site {
     pub(crate) fn on_housekeeping(&mut self) {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
-        self.collected.go_on(self.now.time);
+        self.collected.advance(self.now.time);
         self.judge_clock();
         self.mark_clock_if_lagging();
     }
@@ -516,9 +516,9 @@ impl Site {
     }
 
     /// Starts a command at `place`, because no better node would take it.
-    pub(crate) fn begin_at(&mut self, place: RunsAt, origin: Origin, command: Command, deadline: Time) {
+    pub(crate) fn begin_at(&mut self, runs_at: RunsAt, origin: Origin, command: Command, deadline: Time) {
         self.local
-            .push_back(Local::Begin(origin, Box::new(command), deadline, place));
+            .push_back(Local::Begin(origin, Box::new(command), deadline, runs_at));
     }
 
     /// Sends a message to other nodes.

@@ -9,7 +9,7 @@ use crate::base::time::{Hlc, Now, Time};
 use crate::gossip::liveness::Liveness;
 use crate::site::clock_offset::ClockOffset;
 use crate::site::forwards::ForwardsSeen;
-use crate::site::lag::Progress;
+use crate::site::lag::LinkProgress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
@@ -41,7 +41,7 @@ struct Peer {
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
     offset: ClockOffset,
-    progress: Progress,
+    progress: LinkProgress,
     /// The hybrid clock reading in its last message.
     hlc: Hlc,
 }
@@ -259,7 +259,7 @@ impl Peers {
     }
 
     /// How far the peer's messages have come; `None` if it is no member.
-    pub(crate) fn progress_of(&mut self, node: NodeId) -> Option<&mut Progress> {
+    pub(crate) fn progress_of(&mut self, node: NodeId) -> Option<&mut LinkProgress> {
         self.peers.get_mut(&node).map(|peer| &mut peer.progress)
     }
 
@@ -346,7 +346,7 @@ impl Peers {
 
     /// True if this node's clock is near enough to its peers' for stamping and expiring.
     #[must_use]
-    pub fn is_clock_sound(&self, now: Now) -> bool {
+    pub fn is_clock_healthy(&self, now: Now) -> bool {
         is_near(self.clock_skew_ms(now))
     }
 
@@ -450,11 +450,11 @@ mod tests {
         let mut mine_is_off = peers();
         mine_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
         mine_is_off.observe(NodeId(2), 5, 1_030_100, Hlc::ZERO, now(0));
-        assert!(!mine_is_off.is_clock_sound(now(1)));
+        assert!(!mine_is_off.is_clock_healthy(now(1)));
         let mut theirs_is_off = peers();
         theirs_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
         theirs_is_off.observe(NodeId(2), 5, 1_000_000, Hlc::ZERO, now(0));
-        assert!(theirs_is_off.is_clock_sound(now(1)));
+        assert!(theirs_is_off.is_clock_healthy(now(1)));
     }
 
     #[test]
@@ -473,6 +473,6 @@ mod tests {
             peers.observe(node, 5, 1_000_000, Hlc::ZERO, now(0));
             peers.observe(node, 5, 1_000_001, Hlc::ZERO, now(60_000));
         }
-        assert!(peers.is_clock_sound(now(60_000)));
+        assert!(peers.is_clock_healthy(now(60_000)));
     }
 }

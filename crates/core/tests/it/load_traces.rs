@@ -52,7 +52,7 @@ impl Trace {
             self.history.add(at, &said.collect::<Vec<_>>(), is_calm);
             match decide(&self.history, &self.limits) {
                 Decision::Stay => {}
-                Decision::Look(node) => self.named.push(node),
+                Decision::Check(node) => self.named.push(node),
                 Decision::Scale(nodes) => {
                     assert!(is_calm, "nothing is decided while something moves");
                     assert_ne!(nodes, self.nodes, "a step changes something");

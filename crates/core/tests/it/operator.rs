@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Arrival, Command, Conditions, Member, Plan};
+use torc_core::cluster::{Arrival, Command, Conditions, Member, RingPlan};
 use torc_core::node::Node;
 use torc_core::protocol::effect::Input;
 
@@ -62,7 +62,8 @@ impl Cluster {
 
     /// Sets the goals that the members and buckets call for; false if there are none.
     pub fn plan(&mut self) -> bool {
-        let Plan { goals, .. } = Plan::new(self.ring().cluster(), &Conditions::default()).expect("there is room");
+        let RingPlan { goals, .. } =
+            RingPlan::new(self.ring().cluster(), &Conditions::default()).expect("there is room");
         let has_goals = !goals.is_empty();
         if has_goals {
             self.decide(|expected| Command::Plan { expected, goals });

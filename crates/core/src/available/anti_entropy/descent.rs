@@ -55,7 +55,7 @@ pub(super) struct Descent {
     asked: Option<Asked>,
     roots_left: Vec<PartitionId>,
     /// Roots that differ are not compared again.
-    pub(super) is_last_look: bool,
+    pub(super) is_last_check: bool,
     partitions_left: VecDeque<PartitionId>,
     blocks_left: VecDeque<(PartitionId, Vec<u16>)>,
     /// Runs that were listed without finding a record that differs.
@@ -75,7 +75,7 @@ impl Descent {
             group,
             asked: None,
             roots_left: partitions,
-            is_last_look: false,
+            is_last_check: false,
             partitions_left: VecDeque::new(),
             blocks_left: VecDeque::new(),
             suspects: Vec::new(),
@@ -101,7 +101,7 @@ impl Descent {
     }
 
     /// Sends the next request; false if there is none left.
-    pub(super) fn go_on(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
+    pub(super) fn advance(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
         while let Some((question, numbers)) = self.next_question() {
             if self.ask(question, numbers, flow, site) {
                 return true;
@@ -210,8 +210,8 @@ impl Descent {
             }
         }
         let differing = Vec::from_iter(differing.into_iter().map(PartitionId));
-        if !self.is_last_look && !differing.is_empty() {
-            self.is_last_look = true;
+        if !self.is_last_check && !differing.is_empty() {
+            self.is_last_check = true;
             self.roots_left = differing;
             flow.rests_until = flow.rests_until.max(site.now.time.plus_ms(PAUSE_MS));
             return false;

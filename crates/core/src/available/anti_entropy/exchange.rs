@@ -31,7 +31,7 @@ pub(super) struct Exchange {
     /// Repairs that listings have made.
     repairs: usize,
     /// An answer has come since the last time that nothing could be begun.
-    may_go_on: bool,
+    may_advance: bool,
 }
 
 impl Exchange {
@@ -50,13 +50,13 @@ impl Exchange {
             replay,
             listings: Vec::new(),
             repairs: 0,
-            may_go_on: true,
+            may_advance: true,
         }
     }
 
-    /// When `go_on` has something to do.
+    /// When `advance` has something to do.
     pub(super) fn due(&self) -> Time {
-        let next = if self.may_go_on { self.flow.due() } else { Time::NEVER };
+        let next = if self.may_advance { self.flow.due() } else { Time::NEVER };
         next.min(self.deadline())
     }
 
@@ -68,11 +68,11 @@ impl Exchange {
     }
 
     /// Begins what the pace and the window allow; false once everything is done.
-    pub(super) fn go_on(&mut self, site: &mut Site) -> bool {
-        while self.may_go_on && self.flow.due() <= site.now.time {
-            self.may_go_on = self.begin_next(site);
+    pub(super) fn advance(&mut self, site: &mut Site) -> bool {
+        while self.may_advance && self.flow.due() <= site.now.time {
+            self.may_advance = self.begin_next(site);
         }
-        self.may_go_on || self.pages() > 0 || self.descent.is_waiting()
+        self.may_advance || self.pages() > 0 || self.descent.is_waiting()
     }
 
     /// How many records the listings have yet to repair, if the remaining partitions are like those so far.
@@ -90,7 +90,7 @@ impl Exchange {
     fn begin_next(&mut self, site: &mut Site) -> bool {
         let has_room = self.pages() < self.flow.window;
         if self.is_replaying {
-            if has_room && self.replay.go_on(&mut self.flow, site) {
+            if has_room && self.replay.advance(&mut self.flow, site) {
                 return true;
             }
             self.is_replaying = self.pages() > 0;
@@ -98,13 +98,13 @@ impl Exchange {
         }
         // The descent stays just ahead of the listings: what it finds may soon be repaired by another replica.
         let needs_runs = !self.descent.is_waiting() && self.descent.runs.len() < WINDOW_MAX;
-        (needs_runs && self.descent.go_on(&mut self.flow, site)) || (has_room && self.list(site))
+        (needs_runs && self.descent.advance(&mut self.flow, site)) || (has_room && self.list(site))
     }
 
     /// Goes on with a listing, or begins one; false if there is none.
     fn list(&mut self, site: &mut Site) -> bool {
         if let Some(at) = self.listings.iter().position(|listing| !listing.is_waiting()) {
-            if !self.listings[at].go_on(&mut self.flow, site) {
+            if !self.listings[at].advance(&mut self.flow, site) {
                 self.descent.suspects.extend(self.listings.remove(at).into_suspect());
             }
             return true;
@@ -118,7 +118,7 @@ impl Exchange {
 
     /// The peer says which digests differ.
     pub(super) fn on_differing(&mut self, op: OpId, numbers: Vec<u16>, uncounted: &[u16], site: &mut Site) {
-        self.may_go_on = true;
+        self.may_advance = true;
         if !self.descent.on_differing(op, numbers, uncounted, &mut self.flow, site) {
             return;
         }
@@ -139,7 +139,7 @@ impl Exchange {
 
     /// A page of this node's own records has been read; `None`: it could not be.
     pub(super) fn on_page(&mut self, token: Token, page: Option<ScanPage>, site: &mut Site) {
-        self.may_go_on = true;
+        self.may_advance = true;
         if let Some(listing) = self.listings.iter_mut().find(|listing| listing.is_reading(token)) {
             listing.on_page(page, &mut self.flow, site);
         }
@@ -147,7 +147,7 @@ impl Exchange {
 
     /// The peer sends its records that differ from a page.
     pub(super) fn on_records(&mut self, op: OpId, answer: Answered, site: &mut Site) {
-        self.may_go_on = true;
+        self.may_advance = true;
         if let Some(listing) = self.listings.iter_mut().find(|listing| listing.has_asked(op)) {
             self.repairs += listing.on_records(answer, &mut self.flow, site);
         }
@@ -155,7 +155,7 @@ impl Exchange {
 
     /// A replica answers a read or a repair. False if going on would be futile.
     pub(super) fn on_event(&mut self, op: OpId, event: Event, site: &mut Site) -> bool {
-        self.may_go_on = true;
+        self.may_advance = true;
         // A record that can't be read here, or is damaged there, must not hold up every later exchange.
         let is_settled = matches!(
             event,
@@ -176,7 +176,7 @@ impl Exchange {
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..)
-            | Event::Look
+            | Event::Check
             | Event::Deadline => {}
         }
         true

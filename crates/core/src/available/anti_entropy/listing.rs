@@ -99,7 +99,7 @@ impl Listing {
     }
 
     /// Reads the next page; false if there is none left.
-    pub(super) fn go_on(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
+    pub(super) fn advance(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
         let Some(range) = self.ranges.pop_front() else {
             return false;
         };

@@ -56,7 +56,7 @@ impl Replay {
     }
 
     /// Reads the next batch; false if there is none left.
-    pub(super) fn go_on(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
+    pub(super) fn advance(&mut self, flow: &mut Flow, site: &mut Site) -> bool {
         while let Some((place, names)) = self.left.pop() {
             let names_max = names.min(flow.window * NAMES_PER_STEP);
             let keys = site.missed.take(flow.peer, place, names_max, LISTED_BYTES_MAX);

@@ -145,7 +145,7 @@ impl AntiEntropy {
     }
 
     /// Does what is due.
-    pub(crate) fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn advance(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::AntiEntropy);
         let now = site.now.time;
         if self.runs.begins(&pace) {
@@ -161,7 +161,7 @@ impl AntiEntropy {
                 .iter_mut()
                 .for_each(|exchange| exchange.flow.end_pause(now));
         }
-        self.look_for_returns(site);
+        self.check_for_returns(site);
         if self.due(site) > now {
             return;
         }
@@ -181,7 +181,7 @@ impl AntiEntropy {
     }
 
     /// A new round begins as soon as a peer that is far behind can be asked again.
-    fn look_for_returns(&mut self, site: &mut Site) {
+    fn check_for_returns(&mut self, site: &mut Site) {
         if self.away.iter().any(|peer| site.peers.is_up(*peer)) {
             self.end_early(site);
             self.round_at = site.now.time;
@@ -220,7 +220,7 @@ impl AntiEntropy {
                     self.break_off(site);
                 }
                 Some(exchange) => {
-                    if exchange.go_on(site) {
+                    if exchange.advance(site) {
                         return;
                     }
                     self.end(site);
@@ -238,7 +238,7 @@ impl AntiEntropy {
                     };
                     self.op = self.op.wrapping_add(1 << 32);
                     let mut exchange = Exchange::new(peer, group, partitions, OpId(self.op), site);
-                    exchange.descent.is_last_look = site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
+                    exchange.descent.is_last_check = site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
                     self.exchange = Some(exchange);
                 }
             }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
 use crate::base::limits::GATHER_BYTES_MAX;
@@ -107,7 +107,7 @@ impl Batching {
     }
 
     /// Handles a finished item or the deadline.
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let is_late = matches!(event, Event::Deadline);
         if let Event::Child(index, outcome) = event
             && self.outcomes.get(index).is_some_and(Option::is_none)
@@ -129,7 +129,7 @@ impl Batching {
         if self.left == 0 {
             self.finish(site)
         } else {
-            Progress::Continue
+            OperationProgress::Continue
         }
     }
 
@@ -239,14 +239,14 @@ impl Batching {
         }
     }
 
-    fn finish(&mut self, site: &mut Site) -> Progress {
+    fn finish(&mut self, site: &mut Site) -> OperationProgress {
         let outcomes: Vec<Outcome> = std::mem::take(&mut self.outcomes).into_iter().flatten().collect();
         let outcome = match self.kind {
             Kind::Commands => Outcome::Batch(outcomes),
             Kind::Clear | Kind::Import => joint_outcome(outcomes),
         };
         site.finish(self.meta.origin, outcome);
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

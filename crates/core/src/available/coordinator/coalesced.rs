@@ -22,7 +22,7 @@ const WEIGHT_MAX: usize = 64 << 10;
 const COPIED_BYTES_MAX: usize = 4 << 20;
 const FIELD_BYTES: usize = 32;
 /// By how much an update's deadline may exceed that of the leader, whose deadline it then shares.
-const PATIENCE_MS: u64 = 1_000;
+const DEADLINE_SLACK_MS: u64 = 1_000;
 
 /// The reply computed for an update, held until the shared commit ends.
 #[derive(Debug)]
@@ -207,7 +207,7 @@ fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Sit
     };
     keyspace::may_share(&leader.update, &waiting.command.update)
         && quorums(leader) == quorums(&waiting.command)
-        && waiting.deadline <= deadline.plus_ms(PATIENCE_MS)
+        && waiting.deadline <= deadline.plus_ms(DEADLINE_SLACK_MS)
 }
 
 /// How many records it writes, and its weight.

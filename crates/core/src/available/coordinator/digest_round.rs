@@ -24,9 +24,9 @@ use crate::site::event::Event;
 use crate::site::memory_budget::Share;
 
 /// Once a merge could have been answered, a round waits twice as long as that took, and so many milliseconds more.
-const PATIENCE_MS: u64 = 20;
+const EXTRA_WAIT_MS: u64 = 20;
 /// It waits no longer than the time until its deadline, divided by this, so that the merge still fits.
-const PATIENCE_PARTS: u64 = 4;
+const WAIT_PARTS: u64 = 4;
 /// The spares are asked after so many milliseconds without an agreement.
 const SPARES_AFTER_MS: u64 = 20;
 /// For so many milliseconds after that, rounds ask all replicas at once. Else a slow one would delay every range.
@@ -146,7 +146,7 @@ impl DigestRound {
                 return Agreement::Failed(Cause::Deadline { needed, answered, n });
             }
             Event::Read(..)
-            | Event::Look
+            | Event::Check
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
@@ -227,8 +227,8 @@ impl DigestRound {
         }
         self.ask_spares_if_needed(site);
         if self.given_up_at == Time::NEVER && self.heard.verdict() == Verdict::Reached {
-            let wait_ms = PATIENCE_MS + 2 * self.asked_at.ms_until(now);
-            self.given_up_at = now.plus_ms(wait_ms.min(now.ms_until(self.deadline) / PATIENCE_PARTS));
+            let wait_ms = EXTRA_WAIT_MS + 2 * self.asked_at.ms_until(now);
+            self.given_up_at = now.plus_ms(wait_ms.min(now.ms_until(self.deadline) / WAIT_PARTS));
             site.looks.insert(self.given_up_at, self.attempt.op);
         }
         Agreement::Pending

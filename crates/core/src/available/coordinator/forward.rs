@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::available::coordinator::idempotence::is_idempotent;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::put::{self, may_be_stamped_by_fallback};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -98,12 +98,12 @@ impl Forwarding {
             may_run_here,
             refusals: own_refusal.into_iter().collect(),
         };
-        (op.send_next(site) == Progress::Continue).then_some(op)
+        (op.send_next(site) == OperationProgress::Continue).then_some(op)
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let Some(wait) = &mut self.wait else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let at = wait.of;
         if !self.other_ring.is_empty() && event != Event::Deadline {
@@ -111,7 +111,7 @@ impl Forwarding {
         }
         match event {
             // The only replica is waited for: the next command could go nowhere else either.
-            Event::Look if self.n > 1 && wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
+            Event::Check if self.n > 1 && wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
             // The replica has a bug: nobody can tell what it did.
             Event::Forwarded(from, outcome) if from == at && !is_answer_to(&self.command, &outcome) => {
                 self.fail_silent(site)
@@ -130,7 +130,7 @@ impl Forwarding {
             Event::Forwarded(from, outcome) if from == at => {
                 wait.end(site);
                 site.finish(self.meta.origin, outcome);
-                Progress::Done
+                OperationProgress::Done
             }
             // The replica has restarted, or a duplicate came late: an earlier delivery may have run.
             Event::Refused(from, _, Refusal::StaleSession) if from == at => self.on_lost(site),
@@ -172,23 +172,23 @@ impl Forwarding {
             | Event::Changed(_)
             | Event::LockGranted
             | Event::Coalesced(_)
-            | Event::Look
-            | Event::Child(..) => Progress::Continue,
+            | Event::Check
+            | Event::Child(..) => OperationProgress::Continue,
         }
     }
 
     /// Plans again once this node or the replica learns of a ring change, or after a while.
-    fn plan_anew(&mut self, site: &mut Site) -> Progress {
+    fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
         let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch);
         if epoch == self.epoch && self.other_ring.take_due(site).is_empty() {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         }
         site.begin(self.meta.origin, self.command.clone(), self.meta.deadline);
-        Progress::Done
+        OperationProgress::Done
     }
 
     /// Handles a lost forward: whether the replica ran it is unknown.
-    fn on_lost(&mut self, site: &mut Site) -> Progress {
+    fn on_lost(&mut self, site: &mut Site) -> OperationProgress {
         self.may_have_run = true;
         if self.can_retry() {
             self.send_next(site)
@@ -197,7 +197,7 @@ impl Forwarding {
         }
     }
 
-    fn send_next(&mut self, site: &mut Site) -> Progress {
+    fn send_next(&mut self, site: &mut Site) -> OperationProgress {
         while let Some(node) = self.candidates.pop_front() {
             if site.peers.is_up(node) {
                 return self.send(node, false, site);
@@ -219,7 +219,7 @@ impl Forwarding {
         self.fail_refused(site)
     }
 
-    fn send(&mut self, node: NodeId, fallback: bool, site: &mut Site) -> Progress {
+    fn send(&mut self, node: NodeId, fallback: bool, site: &mut Site) -> OperationProgress {
         self.wait = Some(Wait::begin(node, self.meta.id, site));
         self.asks_fallback = fallback;
         site.stats.forwards += 1;
@@ -238,15 +238,15 @@ impl Forwarding {
             fallback,
         };
         site.send(&[node], Message::Forward(forward));
-        Progress::Continue
+        OperationProgress::Continue
     }
 
-    fn run_here(&mut self, place: RunsAt, site: &mut Site) -> Progress {
+    fn run_here(&mut self, runs_at: RunsAt, site: &mut Site) -> OperationProgress {
         // Since the ring changed, this node may be neither a replica nor a fallback.
         let is_as_planned = plan_of(&self.command, site).is_ok_and(|plan| plan.replicas.epoch == self.epoch);
-        let place = if is_as_planned { place } else { RunsAt::Anywhere };
-        site.begin_at(place, self.meta.origin, self.command.clone(), self.meta.deadline);
-        Progress::Done
+        let runs_at = if is_as_planned { runs_at } else { RunsAt::Anywhere };
+        site.begin_at(runs_at, self.meta.origin, self.command.clone(), self.meta.deadline);
+        OperationProgress::Done
     }
 
     /// No fallback is used if replicas are overloaded or full: the nodes that took their writes would be next.
@@ -265,7 +265,7 @@ impl Forwarding {
     }
 
     /// Fails the command after every replica has refused it without effect.
-    fn fail_refused(&mut self, site: &mut Site) -> Progress {
+    fn fail_refused(&mut self, site: &mut Site) -> OperationProgress {
         let cause = if self.is_full() {
             Cause::DiskFull
         } else if self.refusals.contains(&Refusal::Busy) {
@@ -282,7 +282,7 @@ impl Forwarding {
         self.end(Failure::refused(cause), site)
     }
 
-    fn fail_silent(&mut self, site: &mut Site) -> Progress {
+    fn fail_silent(&mut self, site: &mut Site) -> OperationProgress {
         let cause = Cause::NotEnoughReplicas {
             needed: self.needed,
             answered: 0,
@@ -297,9 +297,9 @@ impl Forwarding {
         )
     }
 
-    fn end(&mut self, failure: Failure, site: &mut Site) -> Progress {
+    fn end(&mut self, failure: Failure, site: &mut Site) -> OperationProgress {
         validate::fail::<()>(self.meta, failure, site);
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

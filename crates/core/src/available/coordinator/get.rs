@@ -1,7 +1,7 @@
 //! Quorum reads: ask all replicas, answer once r have counted, then run read repair on the stale ones.
 
 use crate::available::coordinator::found::found;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate;
 use crate::model::command;
@@ -39,22 +39,22 @@ impl Getting {
             replied: false,
         };
         let state = get.round.state(site);
-        (get.advance(state, site) == Progress::Continue).then_some(get)
+        (get.advance(state, site) == OperationProgress::Continue).then_some(get)
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let is_deadline = event == Event::Deadline;
         let state = self.round.on(event, site);
         match self.advance(state, site) {
-            Progress::Continue if is_deadline => self.finish(site),
+            OperationProgress::Continue if is_deadline => self.finish(site),
             progress => progress,
         }
     }
 
-    fn advance(&mut self, state: RoundState, site: &mut Site) -> Progress {
+    fn advance(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
         if !self.replied {
             match state {
-                RoundState::Pending => return Progress::Continue,
+                RoundState::Pending => return OperationProgress::Continue,
                 // Keep listening to the other replicas: read repair may fix what made the read fail.
                 RoundState::Failed(cause) => {
                     self.replied = true;
@@ -66,7 +66,7 @@ impl Getting {
         if self.round.is_over(site) {
             self.finish(site)
         } else {
-            Progress::Continue
+            OperationProgress::Continue
         }
     }
 
@@ -83,8 +83,8 @@ impl Getting {
         site.finish(self.meta.origin, Outcome::Found(Box::new(found)));
     }
 
-    fn finish(&mut self, site: &mut Site) -> Progress {
+    fn finish(&mut self, site: &mut Site) -> OperationProgress {
         self.round.repair(site);
-        Progress::Done
+        OperationProgress::Done
     }
 }

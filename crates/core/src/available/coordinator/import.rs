@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::{Merged, Records};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
@@ -124,10 +124,10 @@ impl Importing {
             Stage::Reading(round) => round.state(site),
             Stage::Spreading(_) => RoundState::Pending,
         };
-        Ok((import.on_read(state, site) == Progress::Continue).then_some(import))
+        Ok((import.on_read(state, site) == OperationProgress::Continue).then_some(import))
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match &mut self.stage {
             Stage::Reading(round) => {
                 let state = round.on(event, site);
@@ -140,12 +140,12 @@ impl Importing {
         }
     }
 
-    fn on_read(&mut self, state: RoundState, site: &mut Site) -> Progress {
+    fn on_read(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
         let Stage::Reading(round) = &self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let merged = match state {
-            RoundState::Pending => return Progress::Continue,
+            RoundState::Pending => return OperationProgress::Continue,
             RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
             RoundState::Ready => round.merged(),
         };
@@ -154,13 +154,13 @@ impl Importing {
         }
         let replication = replication(self.meta, &self.plan, self.size, &self.records, site);
         self.stage = Stage::Spreading(replication);
-        Progress::Continue
+        OperationProgress::Continue
     }
 
     /// Decides what to write, given what the replicas hold.
     fn reconcile(&mut self, merged: &Merged, site: &mut Site) -> Result<(), Failure> {
         // The clock decides what has expired, and may have to stamp.
-        if !site.is_clock_sound() {
+        if !site.is_clock_healthy() {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
@@ -183,16 +183,16 @@ impl Importing {
         Ok(())
     }
 
-    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> OperationProgress {
         if state == ReplicationState::Outdated {
             return self.spread_again(site);
         }
         let Stage::Spreading(replication) = &self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let outcome = match state {
             ReplicationState::Pending | ReplicationState::Outbid(_) | ReplicationState::Outdated => {
-                return Progress::Continue;
+                return OperationProgress::Continue;
             }
             ReplicationState::Reached => Outcome::Written(Written {
                 context: match &*self.records[0].1 {
@@ -206,7 +206,7 @@ impl Importing {
         self.finish(outcome, site)
     }
 
-    fn spread_again(&mut self, site: &mut Site) -> Progress {
+    fn spread_again(&mut self, site: &mut Site) -> OperationProgress {
         // Use a read's attempt number, so that this is not taken for a client's put.
         let attempt = site.next_attempt();
         if let Stage::Spreading(replication) = &mut self.stage {
@@ -214,12 +214,12 @@ impl Importing {
             let state = replication.state();
             return self.on_spread(state, site);
         }
-        Progress::Continue
+        OperationProgress::Continue
     }
 
-    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> Progress {
+    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> OperationProgress {
         site.finish(self.meta.origin, outcome);
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

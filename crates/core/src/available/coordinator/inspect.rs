@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::base::id::NodeId;
 use crate::base::limits::FRAME_BYTES_MAX;
@@ -53,7 +53,7 @@ impl Inspecting {
     }
 
     /// Replicas that have not answered by the deadline are reported as silent.
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match event {
             Event::Read(from, _, answer) => self.note(from, Some(answer)),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.note(from, None),
@@ -63,13 +63,13 @@ impl Inspecting {
             | Event::Forwarded(..)
             | Event::LockGranted
             | Event::Coalesced(_)
-            | Event::Look
+            | Event::Check
             | Event::Child(..) => {}
         }
         if self.answers.len() == self.plan.replicas.len() {
             self.finish(site)
         } else {
-            Progress::Continue
+            OperationProgress::Continue
         }
     }
 
@@ -80,7 +80,7 @@ impl Inspecting {
         }
     }
 
-    fn finish(&mut self, site: &mut Site) -> Progress {
+    fn finish(&mut self, site: &mut Site) -> OperationProgress {
         let mut merged: Option<Record> = None;
         let replicas = self.plan.replicas.iter().map(|replica| {
             let answer = self
@@ -112,7 +112,7 @@ impl Inspecting {
                 merged: merged.map(Box::new),
             }),
         );
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

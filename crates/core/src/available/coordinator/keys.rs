@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::key_ranges::{KeyRanges, NO_CURSOR, RangeState};
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::list::weaker;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate;
@@ -65,10 +65,10 @@ impl Walking {
             Some(_) | None => (walk.begin.clone(), walk.records_needed()),
         };
         let state = walk.read(start, records_max, site);
-        (walk.advance(state, site) == Progress::Continue).then_some(walk)
+        (walk.advance(state, site) == OperationProgress::Continue).then_some(walk)
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let state = self.ranges.on(event, site);
         self.advance(state, site)
     }
@@ -133,13 +133,13 @@ impl Walking {
         needed.clamp(RECORDS_MIN, SUMMARY_RECORDS_MAX)
     }
 
-    fn advance(&mut self, mut state: RangeState, site: &mut Site) -> Progress {
+    fn advance(&mut self, mut state: RangeState, site: &mut Site) -> OperationProgress {
         loop {
             let range = match state {
-                RangeState::Pending => return Progress::Continue,
+                RangeState::Pending => return OperationProgress::Continue,
                 RangeState::Failed(failure) => {
                     site.finish(self.meta.origin, Outcome::Failed(failure));
-                    return Progress::Done;
+                    return OperationProgress::Done;
                 }
                 RangeState::Read(range) => range,
             };
@@ -161,7 +161,7 @@ impl Walking {
     }
 
     /// Adds a merged range to the page; `Some` if the page ends here.
-    fn add(&mut self, merged: &Merged, site: &mut Site) -> Option<Progress> {
+    fn add(&mut self, merged: &Merged, site: &mut Site) -> Option<OperationProgress> {
         let wall = site.expiry_wall();
         for (name, record) in &merged.records {
             if name.is_partition_head() || name.bucket() != self.bucket {
@@ -245,7 +245,7 @@ impl Walking {
         self.items.len() >= self.want.limit() as usize || self.bytes >= PAGE_BYTES_MAX
     }
 
-    fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> Progress {
+    fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> OperationProgress {
         let next_hash = match &next {
             None => Some(0),
             Some(name) => {
@@ -261,7 +261,7 @@ impl Walking {
             answered: self.answered.unwrap_or_default(),
         };
         site.finish(self.meta.origin, Outcome::Keys(page));
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

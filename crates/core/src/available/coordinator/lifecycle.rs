@@ -17,7 +17,7 @@ pub(crate) struct Meta {
 
 /// Whether an operation goes on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Progress {
+pub(crate) enum OperationProgress {
     /// It waits for more.
     Continue,
     /// It is over; its outcome, if anybody awaits one, was given.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::found::found;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -51,13 +51,13 @@ impl Listing {
         match Self::prepare(meta, command, site) {
             Ok(mut list) => {
                 let state = list.round().state(site);
-                (list.advance(state, site) == Progress::Continue).then_some(list)
+                (list.advance(state, site) == OperationProgress::Continue).then_some(list)
             }
             Err(failure) => validate::fail(meta, failure, site),
         }
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let state = self.round().on(event, site);
         self.advance(state, site)
     }
@@ -113,13 +113,13 @@ impl Listing {
         }
     }
 
-    fn advance(&mut self, mut state: RoundState, site: &mut Site) -> Progress {
+    fn advance(&mut self, mut state: RoundState, site: &mut Site) -> OperationProgress {
         loop {
             match state {
-                RoundState::Pending => return Progress::Continue,
+                RoundState::Pending => return OperationProgress::Continue,
                 RoundState::Failed(cause) => {
                     site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));
-                    return Progress::Done;
+                    return OperationProgress::Done;
                 }
                 RoundState::Ready => {}
             }
@@ -185,11 +185,11 @@ impl Listing {
         });
     }
 
-    fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> Progress {
+    fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> OperationProgress {
         let items = std::mem::take(&mut self.items);
         let answered = self.answered.unwrap_or_default();
         site.finish(self.meta.origin, Outcome::Listed(Listed { items, next, answered }));
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

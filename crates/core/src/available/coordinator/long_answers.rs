@@ -44,7 +44,7 @@ impl LongAnswers {
             Origin::Client(_)
             | Origin::Bulk(_)
             | Origin::Forwarder(..)
-            | Origin::Routine(..)
+            | Origin::CoordinatorTask(..)
             | Origin::Part(..)
             | Origin::Nobody => meta.id,
         };
@@ -55,16 +55,16 @@ impl LongAnswers {
     /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica
     /// may then send.
     pub(crate) fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
-        let Self::Awaited(bytes, until, look_at, turn) = self else {
+        let Self::Awaited(bytes, until, check_at, turn) = self else {
             return None;
         };
         let (bytes, until) = (*bytes, *until);
         let share = site.memory_budget.take_in_turn(turn, bytes.saturating_mul(copies));
         let found = share.is_some().then_some(bytes);
         if found.is_none() && site.now.time < until {
-            if site.now.time >= *look_at {
-                *look_at = site.now.time.plus_ms(BUDGET_WAIT_MS);
-                site.looks.insert(*look_at, meta.id);
+            if site.now.time >= *check_at {
+                *check_at = site.now.time.plus_ms(BUDGET_WAIT_MS);
+                site.looks.insert(*check_at, meta.id);
             }
             return None;
         }

@@ -1,7 +1,7 @@
 //! Request coordination: the operations that a node runs for clients. Each is a state machine in one file that reads
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::model::command::Command;
 use crate::site::Site;
 use crate::site::event::Event;
@@ -67,7 +67,7 @@ pub(crate) enum Operation {
 
 impl Operation {
     /// Hands an event to the operation.
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match self {
             Self::Get(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
@@ -85,11 +85,11 @@ impl Operation {
     }
 
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
-    pub(crate) fn start(meta: Meta, command: Command, place: RunsAt, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: Command, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
         match command {
             Command::Get(command) => get::Getting::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
             Command::Put(command) => {
-                put::Putting::start(meta, command, place, site).map(|begun| Self::Put(Box::new(begun)))
+                put::Putting::start(meta, command, runs_at, site).map(|begun| Self::Put(Box::new(begun)))
             }
             Command::Update(command) => {
                 update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use crate::available::coordinator::idempotence::body_hash;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -66,21 +66,21 @@ enum Stage {
 
 impl Putting {
     /// Checks, then reads first if the put needs it, else stamps.
-    pub(crate) fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
-        match Self::prepare(meta, command, place, site) {
+    pub(crate) fn start(meta: Meta, command: command::Put, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
+        match Self::prepare(meta, command, runs_at, site) {
             Ok(mut put) => {
                 let progress = if put.reads_first() {
                     put.read(site)
                 } else {
                     put.stamp(site)
                 };
-                (progress == Progress::Continue).then_some(put)
+                (progress == OperationProgress::Continue).then_some(put)
             }
             Err(failure) => validate::fail(meta, failure, site),
         }
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
             (Stage::Reading(round), event) => {
                 let state = round.on(event, site);
@@ -115,8 +115,8 @@ impl Putting {
             {
                 self.fail(DISK_IS_BEHIND, site)
             }
-            (Stage::Waiting, Event::Look) => self.plan_anew(site),
-            (Stage::Stamping | Stage::Waiting, _) => Progress::Continue,
+            (Stage::Waiting, Event::Check) => self.plan_anew(site),
+            (Stage::Stamping | Stage::Waiting, _) => OperationProgress::Continue,
             (Stage::Spreading(replication), event) => {
                 let state = replication.on(event, site);
                 self.on_spread(state, site)
@@ -124,12 +124,12 @@ impl Putting {
         }
     }
 
-    fn prepare(meta: Meta, mut command: command::Put, place: RunsAt, site: &mut Site) -> Result<Self, Failure> {
+    fn prepare(meta: Meta, mut command: command::Put, runs_at: RunsAt, site: &mut Site) -> Result<Self, Failure> {
         let plan = plan_of(&command, site)?;
         check(&command, &plan.bucket)?;
         let need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let fallback_for = match place {
+        let fallback_for = match runs_at {
             RunsAt::Fallback => replica_to_cover(&plan.replicas, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
@@ -179,7 +179,7 @@ impl Putting {
         self.command.action == PutAction::ClearPartition
     }
 
-    fn read(&mut self, site: &mut Site) -> Progress {
+    fn read(&mut self, site: &mut Site) -> OperationProgress {
         let n = self.plan.replicas.len() as u8;
         // A request may be repeated in another data centre, where fewer count.
         let w = match self.command.options.write.unwrap_or(self.plan.bucket.w) {
@@ -210,23 +210,23 @@ impl Putting {
         let round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
         self.stage = Stage::Reading(Box::new(round));
         let Stage::Reading(round) = &mut self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let state = round.state(site);
         self.on_read(state, site)
     }
 
     /// The ring has changed before anything was stamped.
-    fn plan_anew(&mut self, site: &mut Site) -> Progress {
+    fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
         if self.attempt == 1 {
             let command = Command::Put(self.command.clone());
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
-            return Progress::Done;
+            return OperationProgress::Done;
         }
         // This node must finish a put that it has already stamped and that was outbid.
         if site.routing.is_changing() {
             self.stage = Stage::Waiting;
-            return Progress::Continue;
+            return OperationProgress::Continue;
         }
         if self.fallback_for.is_some() || !site.routing.is_own(&self.plan.key) {
             return self.fail(ring_changed(), site);
@@ -239,18 +239,20 @@ impl Putting {
         }
     }
 
-    fn on_read(&mut self, state: RoundState, site: &mut Site) -> Progress {
+    fn on_read(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
         let Stage::Reading(round) = &self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         match state {
-            RoundState::Pending => Progress::Continue,
+            RoundState::Pending => OperationProgress::Continue,
             RoundState::Failed(cause) => self.fail(cause, site),
             // No replica can say whether the request was answered before, so wait for the fallbacks that may hold
             // hints.
-            RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
+            RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => OperationProgress::Continue,
             // A fallback's hint may be of another write, and lack the request that a replica has answered.
-            RoundState::Ready if self.command.request.is_some() && round.awaits_replicas() => Progress::Continue,
+            RoundState::Ready if self.command.request.is_some() && round.awaits_replicas() => {
+                OperationProgress::Continue
+            }
             RoundState::Ready => {
                 let merged = round.merged();
                 self.base = merged.record(&self.plan.key).cloned();
@@ -260,11 +262,11 @@ impl Putting {
         }
     }
 
-    fn stamp(&mut self, site: &mut Site) -> Progress {
+    fn stamp(&mut self, site: &mut Site) -> OperationProgress {
         self.stage = Stage::Stamping;
         self.attempt += 1;
         // The clock may have jumped since the put began.
-        if !site.is_clock_sound() {
+        if !site.is_clock_healthy() {
             return self.hand_over(site);
         }
         let payload = match &self.command.action {
@@ -309,12 +311,12 @@ impl Putting {
                 self.meta.deadline,
             ),
         }
-        Progress::Continue
+        OperationProgress::Continue
     }
 
-    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
+    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> OperationProgress {
         let Some((key, changed)) = changes.into_iter().next() else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let (record, stamped) = match changed {
             Changed::New { record, stamped } => (record, stamped),
@@ -357,12 +359,12 @@ impl Putting {
         self.on_spread(state, site)
     }
 
-    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> OperationProgress {
         let Stage::Spreading(replication) = &mut self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         match state {
-            ReplicationState::Pending => Progress::Continue,
+            ReplicationState::Pending => OperationProgress::Continue,
             ReplicationState::Reached => {
                 let answered = replication.answered();
                 let written = Written {
@@ -392,14 +394,14 @@ impl Putting {
         }
     }
 
-    fn spread_again(&mut self, site: &mut Site) -> Progress {
+    fn spread_again(&mut self, site: &mut Site) -> OperationProgress {
         self.attempt += 1;
         if let Stage::Spreading(replication) = &mut self.stage {
             *replication = replication.again(self.attempt, site);
             let state = replication.state();
             return self.on_spread(state, site);
         }
-        Progress::Continue
+        OperationProgress::Continue
     }
 
     fn space(&self) -> Space {
@@ -429,25 +431,25 @@ impl Putting {
 
     /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
     /// was stamped here.
-    fn hand_over(&mut self, site: &mut Site) -> Progress {
+    fn hand_over(&mut self, site: &mut Site) -> OperationProgress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
         if is_first && hand_over(self.meta.origin, command, self.meta.deadline, site) {
-            return Progress::Done;
+            return OperationProgress::Done;
         }
         self.fail(cannot_stamp(site), site)
     }
 
     /// The local store refused: nothing was stamped.
-    fn refused_locally(&mut self, result: &WriteResult, site: &mut Site) -> Progress {
+    fn refused_locally(&mut self, result: &WriteResult, site: &mut Site) -> OperationProgress {
         match result {
-            WriteResult::Done { .. } => Progress::Continue,
+            WriteResult::Done { .. } => OperationProgress::Continue,
             WriteResult::DiskFull => self.fail(Cause::DiskFull, site),
             WriteResult::Failed => self.fail(Cause::Unavailable("this node's store is out of service".into()), site),
         }
     }
 
-    fn fail(&mut self, cause: Cause, site: &mut Site) -> Progress {
+    fn fail(&mut self, cause: Cause, site: &mut Site) -> OperationProgress {
         // An earlier, outbid attempt is already being replicated.
         let certainty = if self.attempt > 1 {
             Certainty::Unknown
@@ -457,9 +459,9 @@ impl Putting {
         self.finish(Outcome::Failed(Failure { cause, certainty }), site)
     }
 
-    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> Progress {
+    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> OperationProgress {
         site.finish(self.meta.origin, outcome);
-        Progress::Done
+        OperationProgress::Done
     }
 }
 
@@ -548,7 +550,7 @@ pub(crate) fn ring_changed() -> Cause {
 
 /// Why a write that has begun can't be stamped here, if no other replica can take it over.
 pub(crate) fn cannot_stamp(site: &Site) -> Cause {
-    let why = if site.is_clock_sound() {
+    let why = if site.is_clock_healthy() {
         "this node's copy of the record can't be read"
     } else {
         "this node's clock is too far off its peers'"

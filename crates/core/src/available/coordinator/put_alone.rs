@@ -1,7 +1,7 @@
 //! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its
 //! commit and nothing else. Its outcomes are the same as those of [`super::put`].
 
-use crate::available::coordinator::lifecycle::Progress;
+use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::coordinator::put::check;
 use crate::base::time::Hlc;
 use crate::model::bucket::{Bucket, Conflict};
@@ -30,7 +30,7 @@ pub(crate) struct PutAlone {
 
 impl PutAlone {
     /// Handles the end of the commit, or the deadline.
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let (needed, answered, n) = (1, 0, 1);
         let unknown = |cause| {
             let certainty = Certainty::Unknown;
@@ -51,11 +51,11 @@ impl PutAlone {
             | Event::PeerDown(_)
             | Event::LockGranted
             | Event::Coalesced(_)
-            | Event::Look
-            | Event::Child(..) => return Progress::Continue,
+            | Event::Check
+            | Event::Child(..) => return OperationProgress::Continue,
         };
         site.finish(self.origin, outcome);
-        Progress::Done
+        OperationProgress::Done
     }
 }
 

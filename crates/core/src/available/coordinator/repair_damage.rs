@@ -2,7 +2,7 @@
 //! state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also
 //! held, so without its answer the record stays unknown and the repair is retried later.
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::read_round::ReadRound;
 use crate::model::key::RecordKey;
 use crate::model::quorum::QuorumSize;
@@ -30,11 +30,11 @@ impl Repair {
         Some(Self { key, round })
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let is_deadline = event == Event::Deadline;
         let _ = self.round.on(event, site);
         if !is_deadline && !self.round.is_complete() {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         }
         let answered = self.round.answered();
         let repaired = if self.round.has_counted(site.id) {
@@ -46,6 +46,6 @@ impl Repair {
             Repaired::ReplicaMissing
         };
         site.damage.on_repaired(&self.key, repaired, site.now.time);
-        Progress::Done
+        OperationProgress::Done
     }
 }

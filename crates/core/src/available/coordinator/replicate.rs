@@ -164,7 +164,7 @@ impl Replication {
             Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
             Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyReplicaLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
-            Event::Look => {
+            Event::Check => {
                 let mut due = self.busy.take_due(site.now.time);
                 due.retain(|node| self.is_awaited(*node));
                 if !self.is_outdated(site) {

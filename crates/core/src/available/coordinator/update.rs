@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::earlier::Earlier;
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
@@ -77,17 +77,17 @@ impl Updating {
                 let progress = if site.lock(&op.group, meta.id, waiting) {
                     op.read(site)
                 } else {
-                    Progress::Continue
+                    OperationProgress::Continue
                 };
-                (progress == Progress::Continue).then_some(op)
+                (progress == OperationProgress::Continue).then_some(op)
             }
             Err(failure) => validate::fail(meta, failure, site),
         }
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
-            (Stage::Locking, Event::LockGranted) | (Stage::Held, Event::Look) => {
+            (Stage::Locking, Event::LockGranted) | (Stage::Held, Event::Check) => {
                 if self.is_outdated(site) {
                     self.plan_anew(site)
                 } else {
@@ -104,10 +104,10 @@ impl Updating {
                 };
                 self.fail(self.deadline(), certainty, site)
             }
-            (Stage::Locking | Stage::Held, _) => Progress::Continue,
+            (Stage::Locking | Stage::Held, _) => OperationProgress::Continue,
             (Stage::Reading, event) => {
                 let Some(gathering) = &mut self.gathered else {
-                    return Progress::Continue;
+                    return OperationProgress::Continue;
                 };
                 let state = gathering.on(event, &self.want, site);
                 self.on_read(state, site)
@@ -115,7 +115,7 @@ impl Updating {
             (Stage::Committing, Event::Changed(changes)) => self.on_stamped(changes, site),
             (Stage::Committing, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
                 match result {
-                    WriteResult::Done { .. } => Progress::Continue,
+                    WriteResult::Done { .. } => OperationProgress::Continue,
                     WriteResult::DiskFull => self.fail(Cause::DiskFull, Certainty::NotApplied, site),
                     WriteResult::Failed => self.fail(unavailable(), Certainty::NotApplied, site),
                 }
@@ -131,7 +131,7 @@ impl Updating {
                 self.fail(DISK_IS_BEHIND, Certainty::NotApplied, site)
             }
             (Stage::Committing, Event::Deadline) => self.fail(self.deadline(), Certainty::Unknown, site),
-            (Stage::Committing, _) => Progress::Continue,
+            (Stage::Committing, _) => OperationProgress::Continue,
             (Stage::Spreading(replication), event) => {
                 let state = replication.on(event, site);
                 self.on_spread(state, site)
@@ -173,18 +173,18 @@ impl Updating {
     }
 
     /// The lock's holder coalesced this update with its own; `None`: it could not run it, and did nothing.
-    fn on_carried(&mut self, outcome: Option<Outcome>, site: &mut Site) -> Progress {
+    fn on_carried(&mut self, outcome: Option<Outcome>, site: &mut Site) -> OperationProgress {
         if let Some(outcome) = outcome {
             site.finish(self.meta.origin, outcome);
-            return Progress::Done;
+            return OperationProgress::Done;
         }
         let command = Command::Update(self.command.clone());
         if self.is_outdated(site) || site.routing.is_changing() {
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
-            return Progress::Done;
+            return OperationProgress::Done;
         }
         if hand_over(self.meta.origin, command, self.meta.deadline, site) {
-            return Progress::Done;
+            return OperationProgress::Done;
         }
         self.fail(cannot_stamp(site), Certainty::NotApplied, site)
     }
@@ -194,7 +194,7 @@ impl Updating {
     }
 
     /// The ring has changed and another replica may run the key's updates by now, so earlier reads are discarded.
-    fn plan_anew(&mut self, site: &mut Site) -> Progress {
+    fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
         if self.share.is_tried || self.coalesced.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
         }
@@ -203,7 +203,7 @@ impl Updating {
         site.unlock(&self.group, self.meta.id);
         let command = Command::Update(self.command.clone());
         site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
-        Progress::Done
+        OperationProgress::Done
     }
 
     /// Its partition and that one's epoch, if this node is the primary replica there.
@@ -224,14 +224,14 @@ impl Updating {
         !matches!(self.stage, Stage::Locking | Stage::Held) && self.led(site).is_some_and(is_draining)
     }
 
-    fn read(&mut self, site: &mut Site) -> Progress {
+    fn read(&mut self, site: &mut Site) -> OperationProgress {
         if matches!(self.stage, Stage::Locking | Stage::Held)
             && let Some((place, epoch)) = self.led(site)
             && let Some(until) = site.handovers.waits_until(place, epoch, site.now.time)
         {
             self.stage = Stage::Held;
             site.looks.insert(until, self.meta.id);
-            return Progress::Continue;
+            return OperationProgress::Continue;
         }
         self.stage = Stage::Reading;
         self.coalesced
@@ -249,9 +249,9 @@ impl Updating {
         self.on_read(state, site)
     }
 
-    fn on_read(&mut self, state: RoundState, site: &mut Site) -> Progress {
+    fn on_read(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
         match state {
-            RoundState::Pending => Progress::Continue,
+            RoundState::Pending => OperationProgress::Continue,
             RoundState::Failed(cause) => {
                 if self.coalesced.leave_behind() && site.now.time < self.meta.deadline {
                     return self.read(site);
@@ -261,7 +261,7 @@ impl Updating {
             RoundState::Ready => {
                 if let Some(gathering) = &mut self.gathered
                     && let seen = self.earlier.taken_back(&gathering.gathered)
-                    && let Some(want) = keyspace::look_again(&self.command.update, &seen, site.expiry_wall())
+                    && let Some(want) = keyspace::second_read(&self.command.update, &seen, site.expiry_wall())
                     && self.want != want
                 {
                     let state = gathering.again(&want, site);
@@ -274,13 +274,13 @@ impl Updating {
     }
 
     /// Computes the new registers and asks the local replica to commit them, on top of what the quorum holds.
-    fn compute(&mut self, site: &mut Site) -> Progress {
+    fn compute(&mut self, site: &mut Site) -> OperationProgress {
         // The clock may have jumped since the update began.
-        if !site.is_clock_sound() {
+        if !site.is_clock_healthy() {
             return self.hand_over(site);
         }
         let Some(mut gathering) = self.gathered.take() else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let string_bytes = gathering.gathered.string_bytes();
         let coalesced = self.coalesced.coalesce(&self.group, string_bytes, site);
@@ -343,10 +343,10 @@ impl Updating {
             epoch: self.plan.replicas.epoch,
         };
         site.ask_change(attempt, changes, space, self.meta.deadline);
-        Progress::Continue
+        OperationProgress::Continue
     }
 
-    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
+    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> OperationProgress {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::with_capacity(changes.len());
         for (key, changed) in changes {
             match changed {
@@ -381,13 +381,13 @@ impl Updating {
 
     /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
     /// was stamped here.
-    fn hand_over(&mut self, site: &mut Site) -> Progress {
+    fn hand_over(&mut self, site: &mut Site) -> OperationProgress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.coalesced.are_tried() {
             if hand_over(self.meta.origin, command, self.meta.deadline, site) {
                 self.coalesced.requeue(site);
                 site.unlock(&self.group, self.meta.id);
-                return Progress::Done;
+                return OperationProgress::Done;
             }
             // The unreadable record may belong to one of the coalesced updates.
             if self.coalesced.put_back(&self.group, site) {
@@ -397,13 +397,13 @@ impl Updating {
         self.fail(cannot_stamp(site), Certainty::NotApplied, site)
     }
 
-    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> OperationProgress {
         let Stage::Spreading(replication) = &mut self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         let answered = replication.answered();
         match state {
-            ReplicationState::Pending => Progress::Continue,
+            ReplicationState::Pending => OperationProgress::Continue,
             ReplicationState::Reached => self.answer(answered, site),
             // A write that the quorum read missed has a greater timestamp: recompute on top of it.
             ReplicationState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
@@ -419,7 +419,7 @@ impl Updating {
                 let state = replication.yield_to_winner();
                 self.on_spread(state, site)
             }
-            ReplicationState::Outdated if self.may_go_on(site) || active(Mutant::ReadOfOldRing) => {
+            ReplicationState::Outdated if self.may_advance(site) || active(Mutant::ReadOfOldRing) => {
                 self.spread_again(site)
             }
             ReplicationState::Outdated => self.fail(ring_changed(), Certainty::Unknown, site),
@@ -429,14 +429,14 @@ impl Updating {
 
     /// True if the primary replica is the same since this was planned: then no other node has run an update of the key
     /// because of the ring.
-    fn may_go_on(&self, site: &Site) -> bool {
+    fn may_advance(&self, site: &Site) -> bool {
         let part = site.routing.part(site.routing.place_of(&self.plan.key));
         self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0)
     }
 
-    fn spread_again(&mut self, site: &mut Site) -> Progress {
+    fn spread_again(&mut self, site: &mut Site) -> OperationProgress {
         let Stage::Spreading(replication) = &mut self.stage else {
-            return Progress::Continue;
+            return OperationProgress::Continue;
         };
         self.attempt += 1;
         *replication = replication.again(self.attempt, site);
@@ -444,19 +444,19 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    fn answer(&mut self, answered: Answered, site: &mut Site) -> Progress {
+    fn answer(&mut self, answered: Answered, site: &mut Site) -> OperationProgress {
         self.end(&Ok(answered), site)
     }
 
-    fn fail(&mut self, cause: Cause, certainty: Certainty, site: &mut Site) -> Progress {
+    fn fail(&mut self, cause: Cause, certainty: Certainty, site: &mut Site) -> OperationProgress {
         self.end(&Err(Failure { cause, certainty }), site)
     }
 
-    fn end(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) -> Progress {
+    fn end(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) -> OperationProgress {
         site.unlock(&self.group, self.meta.id);
         site.finish(self.meta.origin, self.share.outcome(fate));
         self.coalesced.tell(fate, site);
-        Progress::Done
+        OperationProgress::Done
     }
 
     fn deadline(&self) -> Cause {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::lifecycle::{Meta, Progress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -49,32 +49,32 @@ impl View {
             gathering,
             replied: false,
         };
-        (op.advance(state, site) == Progress::Continue).then_some(op)
+        (op.advance(state, site) == OperationProgress::Continue).then_some(op)
     }
 
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let is_deadline = event == Event::Deadline;
         if self.replied {
             let complete = self.gathering.on_late(event, site);
             if is_deadline || complete {
                 self.gathering.repair(site);
-                return Progress::Done;
+                return OperationProgress::Done;
             }
-            return Progress::Continue;
+            return OperationProgress::Continue;
         }
         let state = self.gathering.on(event, &self.want, site);
         match self.advance(state, site) {
-            Progress::Continue if is_deadline => {
+            OperationProgress::Continue if is_deadline => {
                 self.gathering.repair(site);
-                Progress::Done
+                OperationProgress::Done
             }
             progress => progress,
         }
     }
 
-    fn advance(&mut self, state: RoundState, site: &mut Site) -> Progress {
+    fn advance(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
         match state {
-            RoundState::Pending => return Progress::Continue,
+            RoundState::Pending => return OperationProgress::Continue,
             // Keep listening to the other replicas: read repair may fix what made the read fail.
             RoundState::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
             RoundState::Ready => {
@@ -86,9 +86,9 @@ impl View {
         self.replied = true;
         if self.gathering.round.is_over(site) {
             self.gathering.repair(site);
-            return Progress::Done;
+            return OperationProgress::Done;
         }
-        Progress::Continue
+        OperationProgress::Continue
     }
 }
 

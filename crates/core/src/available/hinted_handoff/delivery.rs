@@ -7,7 +7,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::{
-    ANSWER_MS, BATCH_BYTES_MAX, BATCH_RECORDS_MAX, Delivery, Hint, Hints, LOOK_MS, LOOK_ON_MS, LOOKED_AT_MAX,
+    ANSWER_MS, BATCH_BYTES_MAX, BATCH_RECORDS_MAX, CHECK_MS, CHECK_NEXT_MS, CHECKED_MAX, Delivery, Hint, Hints,
     PROBE_RECORDS_MAX, REST_MS, RETRY_MS, RUN_TRIES, WAVE_BATCHES_MAX, WAVE_BYTES_MAX, WAVE_RECORDS_MAX, weight,
 };
 use crate::base::id::{NodeId, OpId};
@@ -45,11 +45,11 @@ impl Hints {
     }
 
     /// Looks for hints that need not wait for their replica any longer.
-    fn look_for_given_up(&mut self, site: &mut Site) {
-        if self.look_at > site.now.time {
+    fn check_for_given_up(&mut self, site: &mut Site) {
+        if self.check_at > site.now.time {
             return;
         }
-        self.look_at = site.now.time.plus_ms(LOOK_MS);
+        self.check_at = site.now.time.plus_ms(CHECK_MS);
         self.drop_strays(site);
         let age_ms = site.gc_grace_ms;
         self.sent_at.retain(|_, at| at.plus_ms(age_ms) > site.now.time);
@@ -70,7 +70,7 @@ impl Hints {
     }
 
     /// Sends what is due.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub fn advance(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::Hints);
         let now = site.now.time;
         if self.runs.begins(&pace) {
@@ -94,7 +94,7 @@ impl Hints {
             self.end(op, site);
         }
         site.background.set_backlog(Work::Hints, self.pending());
-        self.look_for_given_up(site);
+        self.check_for_given_up(site);
         let may_begin = !site.out_of_service && !site.is_unsettled && !self.runs.is_paused(&pace);
         let replicas: Vec<NodeId> = self.kept.keys().copied().collect();
         for replica in replicas {
@@ -156,25 +156,25 @@ impl Hints {
     }
 
     /// A replica's hints have changed: if none could be sent before, one may be now.
-    pub(super) fn look_soon(&mut self, replica: NodeId, now: Time) {
+    pub(super) fn check_soon(&mut self, replica: NodeId, now: Time) {
         if self.resting.remove(&replica) {
             self.due.insert(replica, now.plus_ms(RETRY_MS));
         }
     }
 
     /// None of `count` hints, up to `last`, could be sent. Moves on to the next ones, and starts over after a pause.
-    fn look_on(&mut self, replica: NodeId, count: usize, last: Option<RecordKey>, kept: usize, site: &Site) {
+    fn check_next(&mut self, replica: NodeId, count: usize, last: Option<RecordKey>, kept: usize, site: &Site) {
         let now = site.now.time;
-        let looked_at = self.looked_at.entry(replica).or_default();
-        *looked_at += count;
+        let checked = self.checked.entry(replica).or_default();
+        *checked += count;
         if let Some(last) = last
-            && *looked_at < kept
+            && *checked < kept
         {
             self.sent_up_to.insert(replica, last);
-            self.due.insert(replica, now.plus_ms(LOOK_ON_MS));
+            self.due.insert(replica, now.plus_ms(CHECK_NEXT_MS));
             return;
         }
-        self.looked_at.remove(&replica);
+        self.checked.remove(&replica);
         self.sent_up_to.remove(&replica);
         if !self.kept.contains_key(&replica) {
             return;
@@ -194,10 +194,10 @@ impl Hints {
             return;
         }
         for _ in 0..WAVE_BATCHES_MAX {
-            let Some(looked_at) = self.send_batch(replica, BATCH_RECORDS_MAX, unseen, site) else {
+            let Some(checked) = self.send_batch(replica, BATCH_RECORDS_MAX, unseen, site) else {
                 return;
             };
-            unseen -= looked_at;
+            unseen -= checked;
             let records: usize = self.wave(replica).map(|delivery| delivery.records.len()).sum();
             let bytes: u64 = self.wave(replica).map(|delivery| delivery.bytes).sum();
             if records >= WAVE_RECORDS_MAX || bytes >= WAVE_BYTES_MAX {
@@ -217,14 +217,14 @@ impl Hints {
         let is_replica_up = site.peers.is_up(replica);
         let is_paused = site.background.hints.paused;
         let kept = self.kept.get(&replica).map_or(0, BTreeMap::len);
-        let (mut looked_at, mut last) = (0, None);
+        let (mut checked, mut last) = (0, None);
         let mut in_vain: Vec<RecordKey> = Vec::new();
         self.resting.remove(&replica);
-        for (key, hint) in self.in_turn(replica).take(unseen.min(LOOKED_AT_MAX)) {
+        for (key, hint) in self.in_turn(replica).take(unseen.min(CHECKED_MAX)) {
             if records.len() >= records_max || bytes >= BATCH_BYTES_MAX {
                 break;
             }
-            looked_at += 1;
+            checked += 1;
             last = Some(key);
             if is_paused && hint.tries_left == 0 {
                 continue;
@@ -256,19 +256,19 @@ impl Hints {
             records.push((key.clone(), Arc::clone(&hint.record)));
         }
         let last = last.cloned();
-        site.stats.hints_looked_at += looked_at as u64;
+        site.stats.hints_looked_at += checked as u64;
         in_vain.iter().for_each(|key| self.tried(replica, key));
         for (key, record) in served {
             self.delivered += u64::from(self.forget(replica, &key, &record, site));
         }
         let Some((last, _)) = records.last() else {
             if self.wave(replica).next().is_none() {
-                self.look_on(replica, looked_at, last, kept, site);
+                self.check_next(replica, checked, last, kept, site);
             }
             return None;
         };
         let epoch = site.routing.epoch_at(site.routing.place_of(last));
-        self.looked_at.remove(&replica);
+        self.checked.remove(&replica);
         self.sent_up_to.insert(replica, last.clone());
         self.op = self.op.wrapping_add(1);
         let op = OpId(self.op);
@@ -292,7 +292,7 @@ impl Hints {
             }
         }
         self.deliveries.insert(op, delivery);
-        Some(looked_at)
+        Some(checked)
     }
 
     /// The hints of a replica in round-robin order, starting after the last one sent.
@@ -456,7 +456,7 @@ impl Hints {
         if of_replica.is_empty() {
             self.kept.remove(&replica);
             self.sent_up_to.remove(&replica);
-            self.looked_at.remove(&replica);
+            self.checked.remove(&replica);
             self.resting.remove(&replica);
             self.taking.remove(&replica);
         }

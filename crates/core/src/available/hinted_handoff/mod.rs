@@ -49,13 +49,13 @@ const RETRY_MS: u64 = 1_000;
 /// How often an operator's run tries each hint: the replica may be down, or an answer lost, for a moment.
 const RUN_TRIES: u8 = 3;
 /// Most hints of a replica examined in one step: each costs a lookup of its record's replicas.
-const LOOKED_AT_MAX: usize = 1_000;
+const CHECKED_MAX: usize = 1_000;
 /// How soon the next ones are looked at if none of these can be sent, in milliseconds.
-const LOOK_ON_MS: u64 = 20;
+const CHECK_NEXT_MS: u64 = 20;
 /// When all are looked at again if none of them can be sent, in milliseconds; at once, if a peer has come up.
 const REST_MS: u64 = 30_000;
 /// The interval between checks for hints that have waited too long, in milliseconds.
-const LOOK_MS: u64 = 10_000;
+const CHECK_MS: u64 = 10_000;
 /// Hinted handoff has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x6869_6e74_7300_0001;
 /// The weight of a hint beside its name and record, in bytes.
@@ -158,13 +158,13 @@ pub struct Hints {
     sent_at: BTreeMap<Place, Time>,
     /// Replicas found to have hints that need not wait for them.
     given_up: BTreeSet<NodeId>,
-    look_at: Time,
+    check_at: Time,
     op: u64,
     runs: Runs,
     /// Hints that the current run has neither delivered nor tried often enough.
     of_run: usize,
     /// Hints looked at, by replica, since something was sent or all were looked at.
-    looked_at: BTreeMap<NodeId, usize>,
+    checked: BTreeMap<NodeId, usize>,
     /// Replicas to which none of their hints can be sent for now: their other replicas are away.
     resting: BTreeSet<NodeId>,
     /// The peers that were up when a replica was last added to `resting`.
@@ -190,11 +190,11 @@ impl Hints {
             started,
             sent_at: BTreeMap::new(),
             given_up: BTreeSet::new(),
-            look_at: Time(0),
+            check_at: Time(0),
             op: Random::new(seed ^ SEED).next_u64(),
             runs: Runs::default(),
             of_run: 0,
-            looked_at: BTreeMap::new(),
+            checked: BTreeMap::new(),
             resting: BTreeSet::new(),
             up_then: BTreeSet::new(),
         };
@@ -396,7 +396,7 @@ impl Hints {
                     hint.durable = Some(record);
                 }
             }
-            self.look_soon(keeping.replica, site.now.time);
+            self.check_soon(keeping.replica, site.now.time);
         }
         let result = if done {
             WriteResult::Done { winner: keeping.winner }

@@ -42,9 +42,9 @@ impl Hints {
 
     /// The ring has changed: hints that could not be sent may have other replicas now.
     pub fn on_ring(&mut self, site: &Site) {
-        self.look_at = self.look_at.min(site.now.time.plus_ms(RETRY_MS));
+        self.check_at = self.check_at.min(site.now.time.plus_ms(RETRY_MS));
         for replica in self.resting.clone() {
-            self.look_soon(replica, site.now.time);
+            self.check_soon(replica, site.now.time);
         }
     }
 

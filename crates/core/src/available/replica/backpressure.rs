@@ -17,12 +17,12 @@ const SLOT_US: u64 = 16_000;
 
 /// How long a write may wait to be stamped.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct StampWait {
     since: Time,
     until: Time,
 }
 
-impl Patience {
+impl StampWait {
     /// Half of the time that is left. The other half is for the write itself, so that it does not begin only to time
     /// out.
     #[must_use]
@@ -69,7 +69,7 @@ impl LocalReplica {
     /// Pushes back on a write that does not fit the backlog. It holds no record and has had no effect.
     pub(super) fn push_back(&mut self, id: JobId, job: WriteJob, site: &mut Site) {
         if job.purpose == Purpose::Stamp {
-            let until = job.patience.until;
+            let until = job.stamp_wait.until;
             self.unstamped_due = Some(self.unstamped_due.map_or(until, |due| due.min(until)));
             self.unstamped.insert(id, job);
             return;
@@ -103,12 +103,12 @@ impl LocalReplica {
         if now < self.due() {
             return;
         }
-        let late = self.unstamped.extract_if(.., |_, job| job.patience.until <= now);
+        let late = self.unstamped.extract_if(.., |_, job| job.stamp_wait.until <= now);
         for asker in late.filter_map(|(_, job)| job.asker) {
             site.stats.busy += 1;
             asker.refuse_as(Refusal::Busy, site);
         }
-        self.unstamped_due = self.unstamped.values().map(|job| job.patience.until).min();
+        self.unstamped_due = self.unstamped.values().map(|job| job.stamp_wait.until).min();
     }
 
     /// Hands over waiting writes that a faster replica can stamp. A write that was stamped here before must finish
@@ -128,6 +128,6 @@ impl LocalReplica {
     #[must_use]
     pub(crate) fn longest_wait_ms(&self, now: Time) -> u64 {
         let first = self.unstamped.first_key_value();
-        first.map_or(0, |(_, job)| job.patience.since.ms_until(now))
+        first.map_or(0, |(_, job)| job.stamp_wait.since.ms_until(now))
     }
 }

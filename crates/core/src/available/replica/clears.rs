@@ -33,7 +33,7 @@ struct Clear {
 }
 
 #[derive(Debug)]
-struct Survey {
+struct ClockScan {
     highest: Hlc,
     state: State,
 }
@@ -43,7 +43,7 @@ enum State {
     Counting {
         range: Range,
         waiting: Vec<JobId>,
-        is_sound: bool,
+        is_intact: bool,
     },
     Known,
 }
@@ -52,7 +52,7 @@ enum State {
 pub(crate) struct Cleared {
     partitions: Partitions,
     clears: BTreeMap<Place, Clear>,
-    surveys: FastMap<Place, Survey>,
+    clock_scans: FastMap<Place, ClockScan>,
 }
 
 impl Cleared {
@@ -65,7 +65,7 @@ impl Cleared {
         Self {
             partitions,
             clears: clears.collect(),
-            surveys: FastMap::default(),
+            clock_scans: FastMap::default(),
         }
     }
 
@@ -105,8 +105,12 @@ impl Cleared {
     }
 
     fn is_all_gone(&self, place: Place) -> bool {
-        let is_known = |survey: &&Survey| matches!(survey.state, State::Known);
-        let highest = self.surveys.get(&place).filter(is_known).map(|survey| survey.highest);
+        let is_known = |clock_scan: &&ClockScan| matches!(clock_scan.state, State::Known);
+        let highest = self
+            .clock_scans
+            .get(&place)
+            .filter(is_known)
+            .map(|clock_scan| clock_scan.highest);
         let cleared_at = self.clears.get(&place).map(|clear| clear.at);
         highest.is_some_and(|highest| Some(highest) <= cleared_at)
     }
@@ -129,10 +133,10 @@ impl Cleared {
 
     /// A record was written.
     pub(crate) fn note_record(&mut self, key: &RecordKey, record: &Record) {
-        if !self.surveys.is_empty()
-            && let Some(survey) = self.surveys.get_mut(&self.partitions.place_of(key))
+        if !self.clock_scans.is_empty()
+            && let Some(clock_scan) = self.clock_scans.get_mut(&self.partitions.place_of(key))
         {
-            survey.highest = survey.highest.max(record.highest_hlc());
+            clock_scan.highest = clock_scan.highest.max(record.highest_hlc());
         }
     }
 
@@ -156,13 +160,13 @@ impl LocalReplica {
     }
 
     /// Adds to an answer the highest clock of a partition's records, as soon as that is known.
-    pub(super) fn survey(&mut self, id: JobId, job: &mut ReadJob, place: Place, site: &mut Site) {
-        match self.cleared.surveys.get_mut(&place) {
-            Some(Survey {
+    pub(super) fn clock_scan(&mut self, id: JobId, job: &mut ReadJob, place: Place, site: &mut Site) {
+        match self.cleared.clock_scans.get_mut(&place) {
+            Some(ClockScan {
                 highest,
                 state: State::Known,
             }) => job.answer.highest = *highest,
-            Some(Survey {
+            Some(ClockScan {
                 state: State::Counting { waiting, .. },
                 ..
             }) => {
@@ -171,12 +175,12 @@ impl LocalReplica {
             }
             None => {
                 job.awaited += 1;
-                self.begin_survey(id, place, site);
+                self.begin_clock_scan(id, place, site);
             }
         }
     }
 
-    fn begin_survey(&mut self, id: JobId, place: Place, site: &mut Site) {
+    fn begin_clock_scan(&mut self, id: JobId, place: Place, site: &mut Site) {
         let partitions = site.routing.partitions();
         let range = partitions.range(place);
         // What is being written may not be in the store's pages.
@@ -185,19 +189,19 @@ impl LocalReplica {
             Current::Known(record) => record.as_ref().map(|record| record.highest_hlc()),
             Current::Loading | Current::Damaged | Current::Unreadable => None,
         });
-        let survey = Survey {
+        let clock_scan = ClockScan {
             highest: highest.max().unwrap_or(Hlc::ZERO),
             state: State::Counting {
                 range: range.clone(),
                 waiting: vec![id],
-                is_sound: true,
+                is_intact: true,
             },
         };
-        self.cleared.surveys.insert(place, survey);
-        self.ask_survey_page(place, range, site);
+        self.cleared.clock_scans.insert(place, clock_scan);
+        self.ask_clock_scan_page(place, range, site);
     }
 
-    fn ask_survey_page(&mut self, place: Place, range: Range, site: &mut Site) {
+    fn ask_clock_scan_page(&mut self, place: Place, range: Range, site: &mut Site) {
         let token = site.ask_store(StoreOp::Scan {
             class: site.class_of(range.bucket),
             range,
@@ -206,14 +210,14 @@ impl LocalReplica {
             bytes_max: PAGE_BYTES_MAX,
             is_background: false,
         });
-        self.awaited.insert(token, Awaited::Survey(place));
+        self.awaited.insert(token, Awaited::ClockScan(place));
     }
 
-    pub(super) fn on_survey_page(&mut self, place: Place, reply: StoreReply, site: &mut Site) {
-        let Some(Survey {
+    pub(super) fn on_clock_scan_page(&mut self, place: Place, reply: StoreReply, site: &mut Site) {
+        let Some(ClockScan {
             highest,
-            state: State::Counting { range, is_sound, .. },
-        }) = self.cleared.surveys.get_mut(&place)
+            state: State::Counting { range, is_intact, .. },
+        }) = self.cleared.clock_scans.get_mut(&place)
         else {
             return;
         };
@@ -221,19 +225,19 @@ impl LocalReplica {
             StoreReply::Page(page) => page,
             StoreReply::Failed(StoreError::Damaged) => {
                 site.damage.note_somewhere();
-                return self.end_survey(place, true, site);
+                return self.end_clock_scan(place, true, site);
             }
             StoreReply::Failed(_)
             | StoreReply::Record(_)
             | StoreReply::Done
             | StoreReply::Entries(_)
             | StoreReply::Scrubbed(_) => {
-                return self.end_survey(place, true, site);
+                return self.end_clock_scan(place, true, site);
             }
         };
         // Other replicas may be able to repair the damaged record. Without them it is lost.
         let has_others = site.routing.replicas(place).len() > 1;
-        *is_sound &= page.damaged.is_empty() || !has_others;
+        *is_intact &= page.damaged.is_empty() || !has_others;
         page.damaged.iter().for_each(|key| site.note_damage(key));
         let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();
         *highest = (*highest).max(found.unwrap_or(Hlc::ZERO));
@@ -241,29 +245,29 @@ impl LocalReplica {
             Some(next) => {
                 range.start = next;
                 let range = range.clone();
-                self.ask_survey_page(place, range, site);
+                self.ask_clock_scan_page(place, range, site);
             }
-            None => self.end_survey(place, false, site),
+            None => self.end_clock_scan(place, false, site),
         }
     }
 
-    fn end_survey(&mut self, place: Place, has_failed: bool, site: &mut Site) {
-        let Some(Survey {
+    fn end_clock_scan(&mut self, place: Place, has_failed: bool, site: &mut Site) {
+        let Some(ClockScan {
             highest,
-            state: State::Counting { waiting, is_sound, .. },
-        }) = self.cleared.surveys.remove(&place)
+            state: State::Counting { waiting, is_intact, .. },
+        }) = self.cleared.clock_scans.remove(&place)
         else {
             return;
         };
-        if is_sound && !has_failed {
+        if is_intact && !has_failed {
             let state = State::Known;
-            self.cleared.surveys.insert(place, Survey { highest, state });
+            self.cleared.clock_scans.insert(place, ClockScan { highest, state });
         }
         for id in waiting {
             self.progress_read(id, site, |job| {
                 job.answer.highest = highest;
                 // It holds a record whose clock is unknown, so its answer does not count towards r.
-                job.answer.rebuilding |= !is_sound;
+                job.answer.rebuilding |= !is_intact;
                 job.failed |= has_failed;
             });
         }

@@ -1,7 +1,7 @@
 //! A replica's commits: asking the store for one, and answering the jobs that have waited for it.
 
 use crate::available::replica::held::{CommitId, JobId};
-use crate::available::replica::service::{Awaited, Committer, Job, LocalReplica};
+use crate::available::replica::service::{Awaited, Committer, LocalReplica, ReplicaJob};
 use crate::available::replica::writes::{Purpose, WriteJob, answer_write};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::Durability;
@@ -29,7 +29,7 @@ impl LocalReplica {
         if active(Mutant::AcknowledgeBeforeDurable) {
             answer_write(job.asker.take(), job.result.clone(), site);
         }
-        self.jobs.insert(id, Job::Write(job));
+        self.jobs.insert(id, ReplicaJob::Write(job));
     }
 
     pub(super) fn ask_commit(
@@ -84,9 +84,9 @@ impl LocalReplica {
 
     fn on_commit_reached(&mut self, id: JobId, site: &mut Site) {
         match self.jobs.get(&id) {
-            Some(Job::Read(_)) => self.progress_read(id, site, |_| {}),
-            Some(Job::Write(_)) => {
-                if let Some(Job::Write(mut job)) = self.jobs.remove(&id) {
+            Some(ReplicaJob::Read(_)) => self.progress_read(id, site, |_| {}),
+            Some(ReplicaJob::Write(_)) => {
+                if let Some(ReplicaJob::Write(mut job)) = self.jobs.remove(&id) {
                     if site.out_of_service {
                         job.result = WriteResult::Failed;
                     }

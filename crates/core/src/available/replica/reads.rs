@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::available::replica::Asker;
 use crate::available::replica::held::{CommitId, Current, Held, JobId};
-use crate::available::replica::service::{Awaited, Job, LocalReplica};
+use crate::available::replica::service::{Awaited, LocalReplica, ReplicaJob};
 use crate::available::replica::summaries::summarize;
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
@@ -111,7 +111,7 @@ impl LocalReplica {
                 for key in keys {
                     self.note_bucket(id, &mut job, &key, site);
                     if key.is_partition_head() {
-                        self.survey(id, &mut job, site.routing.place_of(&key), site);
+                        self.clock_scan(id, &mut job, site.routing.place_of(&key), site);
                     }
                     self.read_record(id, &mut job, key, site);
                 }
@@ -154,7 +154,7 @@ impl LocalReplica {
         if job.awaited == 0 {
             self.answer_read(job, site);
         } else {
-            self.jobs.insert(id, Job::Read(job));
+            self.jobs.insert(id, ReplicaJob::Read(job));
         }
     }
 
@@ -211,7 +211,7 @@ impl LocalReplica {
 
     /// Makes a read wait for one thing more.
     pub(super) fn wait_for_commit(&mut self, id: JobId, commit: Option<CommitId>) {
-        if let (Some(commit), Some(Job::Read(job))) = (commit, self.jobs.get_mut(&id)) {
+        if let (Some(commit), Some(ReplicaJob::Read(job))) = (commit, self.jobs.get_mut(&id)) {
             job.awaited += 1;
             self.waiting_for_commit.entry(commit).or_default().push(id);
         }
@@ -255,7 +255,7 @@ impl LocalReplica {
         }
         let place = site.routing.place_of(&key);
         if !site.replica_states.is_complete(place)
-            && let Some(Job::Read(job)) = self.jobs.get_mut(&id)
+            && let Some(ReplicaJob::Read(job)) = self.jobs.get_mut(&id)
         {
             job.answer.rebuilding = true;
             job.is_late |= !site.routing.is_in_time(job.asker.epoch, place);
@@ -275,7 +275,7 @@ impl LocalReplica {
                 held.filter_map(|held| self.unanswered_commit_of(held)).max()
             }
         });
-        let Some(Job::Read(job)) = self.jobs.get_mut(&id) else {
+        let Some(ReplicaJob::Read(job)) = self.jobs.get_mut(&id) else {
             return;
         };
         let Some(page) = page else {
@@ -300,13 +300,13 @@ impl LocalReplica {
 
     /// One awaited part of a read has come.
     pub(super) fn progress_read(&mut self, id: JobId, site: &mut Site, add: impl FnOnce(&mut ReadJob)) {
-        let Some(Job::Read(job)) = self.jobs.get_mut(&id) else {
+        let Some(ReplicaJob::Read(job)) = self.jobs.get_mut(&id) else {
             return;
         };
         add(job);
         job.awaited = job.awaited.saturating_sub(1);
         if job.awaited == 0
-            && let Some(Job::Read(job)) = self.jobs.remove(&id)
+            && let Some(ReplicaJob::Read(job)) = self.jobs.remove(&id)
         {
             self.answer_read(job, site);
         }

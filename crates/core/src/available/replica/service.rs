@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use crate::available::apply;
 use crate::available::replica::Asker;
-use crate::available::replica::backpressure::Patience;
+use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::clears::{Cleared, above_clear};
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
@@ -40,7 +40,7 @@ pub(super) enum Awaited {
     ReadRecord(JobId, RecordKey),
     ReadPage(JobId),
     Commit(CommitId, Committer, Charge),
-    Survey(Place),
+    ClockScan(Place),
 }
 
 /// Who waits for a commit.
@@ -52,7 +52,7 @@ pub(super) enum Committer {
 }
 
 #[derive(Debug)]
-pub(super) enum Job {
+pub(super) enum ReplicaJob {
     Read(ReadJob),
     Write(WriteJob),
 }
@@ -61,7 +61,7 @@ pub(super) enum Job {
 pub(crate) struct LocalReplica {
     pub(super) held: HeldRecords,
     pub(super) awaited: FastMap<Token, Awaited>,
-    pub(super) jobs: FastMap<JobId, Job>,
+    pub(super) jobs: FastMap<JobId, ReplicaJob>,
     pub(super) next_job: JobId,
     pub(super) last_commit: CommitId,
     /// Commits that are not answered. Those of buffered buckets are answered before older ones of synced buckets are
@@ -131,7 +131,7 @@ impl LocalReplica {
     ) {
         let asker = Asker::new(site.id, attempt);
         let mut job = WriteJob::new(Some(asker), Purpose::Stamp, changes, space);
-        job.patience = Patience::of(site.now.time, deadline);
+        job.stamp_wait = StampWait::of(site.now.time, deadline);
         let id = self.new_job_id();
         self.begin(id, job, site);
     }
@@ -162,7 +162,7 @@ impl LocalReplica {
                 drop(charge);
                 self.on_committed(commit, committer, &reply, site);
             }
-            Awaited::Survey(place) => self.on_survey_page(place, reply, site),
+            Awaited::ClockScan(place) => self.on_clock_scan_page(place, reply, site),
         }
         self.stamp_waiting(site);
         None
@@ -254,7 +254,7 @@ impl LocalReplica {
         if job.loading == 0 {
             self.perform(id, job, site);
         } else {
-            self.jobs.insert(id, Job::Write(job));
+            self.jobs.insert(id, ReplicaJob::Write(job));
         }
     }
 
@@ -275,12 +275,12 @@ impl LocalReplica {
             | StoreReply::Scrubbed(_) => Current::Unreadable,
         };
         for id in std::mem::take(&mut held.waiting) {
-            let Some(Job::Write(job)) = self.jobs.get_mut(&id) else {
+            let Some(ReplicaJob::Write(job)) = self.jobs.get_mut(&id) else {
                 continue;
             };
             job.loading -= 1;
             if job.loading == 0
-                && let Some(Job::Write(mut job)) = self.jobs.remove(&id)
+                && let Some(ReplicaJob::Write(mut job)) = self.jobs.remove(&id)
             {
                 // The ring may have changed meanwhile, and other nodes rely on no write of the old ring landing after
                 // that.
@@ -435,7 +435,7 @@ impl LocalReplica {
                 let names: usize = job.held.iter().map(|key| bytes_of(key, None)).sum();
                 job.charge = Some(site.backlog.charge(job.purpose.account(), JOB_BYTES + names));
                 self.waiting_for_commit.entry(wait_for).or_default().push(id);
-                self.jobs.insert(id, Job::Write(job));
+                self.jobs.insert(id, ReplicaJob::Write(job));
             } else {
                 self.complete(job, refused, site);
             }

@@ -2,7 +2,7 @@
 
 use crate::available::replica::held::{CommitId, JobId};
 use crate::available::replica::reads::ReadJob;
-use crate::available::replica::service::{Job, LocalReplica};
+use crate::available::replica::service::{LocalReplica, ReplicaJob};
 use crate::base::id::PartitionId;
 use crate::base::limits::{RECORD_BYTES_EXPECTED, SUMMARY_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
@@ -38,7 +38,7 @@ pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detai
 impl LocalReplica {
     /// The last commit under way within the page that a job summarizes, which ends before `next`.
     pub(super) fn commit_in_summary(&self, id: JobId, next: Option<&[u8]>) -> Option<CommitId> {
-        let Some(Job::Read(job)) = self.jobs.get(&id) else {
+        let Some(ReplicaJob::Read(job)) = self.jobs.get(&id) else {
             return None;
         };
         let range = job.summarized.as_ref()?;

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use crate::available::apply;
 use crate::available::replica::Asker;
-use crate::available::replica::backpressure::Patience;
+use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::held::{Current, JobId};
 use crate::available::replica::service::{Committer, LocalReplica};
 use crate::base::id::{CommitId, OpId, Place};
@@ -59,7 +59,7 @@ pub(crate) struct WriteJob {
     /// Whether a full disk refuses it.
     pub space: Space,
     /// How long it may wait to be stamped.
-    pub patience: Patience,
+    pub stamp_wait: StampWait,
     /// The memory that it holds until it has a commit of its own.
     pub charge: Option<Charge>,
 }
@@ -76,7 +76,7 @@ impl WriteJob {
             winner: None,
             result: WriteResult::Done { winner: None },
             space,
-            patience: Patience::default(),
+            stamp_wait: StampWait::default(),
             charge: None,
         }
     }
@@ -240,7 +240,7 @@ impl LocalReplica {
     /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were
     /// loaded.
     pub(super) fn can_stamp(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
-        site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
+        site.is_clock_healthy() && changes.iter().all(|change| self.can_change(change, site))
     }
 
     /// True if the record to change is known here, or if it is lost for good and the change does not depend on it.

@@ -134,7 +134,7 @@ impl Lead {
     }
 
     /// Advances the batches that are due, and returns the requests to send.
-    pub(super) fn go_on(&mut self, is_paused: bool, site: &mut Site) -> Questions {
+    pub(super) fn advance(&mut self, is_paused: bool, site: &mut Site) -> Questions {
         let now = site.now.time;
         let mut questions = Vec::new();
         while self.agreements.front().is_some_and(|agreement| agreement.due <= now)
@@ -503,13 +503,13 @@ mod tests {
         let mut lead = Lead::new(1);
         compared(1, &site, &mut lead);
         compared(2, &site, &mut lead);
-        assert_eq!(pinning(&lead.go_on(false, &mut site)), 1);
+        assert_eq!(pinning(&lead.advance(false, &mut site)), 1);
         assert_eq!(lead.batches.len(), 2, "the other waits");
         // The first stays without an answer and is dropped: now it is the other's turn.
         site.now.time = site.now.time.plus_ms(ANSWER_MS);
         let mut asked = 0;
         for _ in 0..2 {
-            asked += pinning(&lead.go_on(false, &mut site));
+            asked += pinning(&lead.advance(false, &mut site));
             site.now.time = site.now.time.plus_ms(TURN_MS);
         }
         assert_eq!(asked, 1);
@@ -558,10 +558,10 @@ mod tests {
         let mut site = alone();
         let mut lead = Lead::new(1);
         lead.add(batch(1, Kind::Aged, &site));
-        assert_eq!(pinning(&lead.go_on(false, &mut site)), 1);
+        assert_eq!(pinning(&lead.advance(false, &mut site)), 1);
         let (own, op) = (site.id, lead.batches[0].op);
         assert!(lead.on_answer(own, op, &[], true, 7, None, &mut site).is_empty());
-        let again = lead.go_on(false, &mut site);
+        let again = lead.advance(false, &mut site);
         assert!(matches!(again[..], [(_, GcMessage::Ask { generation: 8, .. })]));
     }
 }

@@ -125,13 +125,13 @@ impl TombstoneGc {
     }
 
     /// Goes on with what is due.
-    pub fn go_on(&mut self, copies: &mut impl Copies, site: &mut Site) {
+    pub fn advance(&mut self, copies: &mut impl Copies, site: &mut Site) {
         let now = site.now.time;
         let pace = *site.background.pace(Work::TombstoneGc);
-        self.removals.go_on(copies, site);
+        self.removals.advance(copies, site);
         self.begin_checks(site);
         if self.lead.due() <= now {
-            let questions = self.lead.go_on(self.runs.is_paused(&pace), site);
+            let questions = self.lead.advance(self.runs.is_paused(&pace), site);
             self.ask(questions, copies, site);
         }
         self.begin_walk_if_due(&pace, site);
@@ -144,7 +144,7 @@ impl TombstoneGc {
         if self.runs.is_paused(&pace) || site.out_of_service {
             self.walk.wait(now.plus_ms(RETRY_MS));
         } else {
-            self.walk.go_on(&mut self.lead, site);
+            self.walk.advance(&mut self.lead, site);
         }
     }
 
@@ -234,7 +234,7 @@ impl TombstoneGc {
             if site.background.tombstone_gc.paused || self.walk.walks == 0 {
                 walk::follow_led_places(site);
             }
-            let records = site.deaths.look(now) + self.lead.records() as u64;
+            let records = site.deaths.check(now) + self.lead.records() as u64;
             site.background.set_backlog(Work::TombstoneGc, records);
         }
     }
@@ -260,7 +260,7 @@ impl TombstoneGc {
             scan.abandon(site);
             self.walk.after_page(None);
         }
-        self.go_on(copies, site);
+        self.advance(copies, site);
     }
 
     /// Makes batches of what a scan has found.
@@ -369,7 +369,7 @@ impl TombstoneGc {
                 let place = (partition, bucket);
                 let dead = self.replica.on_agreed(from, place, generation, &spared, site);
                 self.removals.add(place, &dead, site);
-                self.removals.go_on(copies, site);
+                self.removals.advance(copies, site);
             }
             GcMessage::Fold {
                 partition,

@@ -58,7 +58,7 @@ impl Removals {
     }
 
     /// Removes one chunk, if the store has room for it.
-    pub(super) fn go_on(&mut self, copies: &mut impl Copies, site: &mut Site) {
+    pub(super) fn advance(&mut self, copies: &mut impl Copies, site: &mut Site) {
         if self.is_idle() {
             return;
         }

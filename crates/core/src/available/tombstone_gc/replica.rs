@@ -54,12 +54,12 @@ impl ReplicaSide {
     pub(super) fn on_ask(&mut self, question: Question, site: &Site) -> Option<GcMessage> {
         let (place, entries) = (question.place, &question.entries);
         let names = || entries.iter().map(|entry| &entry.0);
-        let is_sound = (1..=AGED_ENTRIES_MAX).contains(&entries.len())
+        let is_valid = (1..=AGED_ENTRIES_MAX).contains(&entries.len())
             && names().map(|name| name.as_bytes().len()).sum::<usize>() <= NAME_BYTES_MAX
             && names().is_sorted_by(|before, after| before < after)
             && names().all(|name| site.routing.place_of(name) == place && !name.is_partition_head());
         let is_new = question.generation == 0 || question.generation > site.generation(place.0, place.1).pinned;
-        if !is_sound || !is_able(place, site) || !is_new || self.waiting.len() >= WAITING_MAX {
+        if !is_valid || !is_able(place, site) || !is_new || self.waiting.len() >= WAITING_MAX {
             return Some(unable(question.op, place, site));
         }
         self.waiting.push_back(Check::new(question, site));

@@ -105,7 +105,7 @@ impl Walk {
     }
 
     /// Asks for the next page.
-    pub(super) fn go_on(&mut self, lead: &mut Lead, site: &mut Site) {
+    pub(super) fn advance(&mut self, lead: &mut Lead, site: &mut Site) {
         if let Some(scan) = self.next_scan(lead, site)
             && let Some(range) = scan.range.clone()
         {

@@ -22,6 +22,9 @@ use crate::model::bucket::{Bucket, Databases};
 
 pub use schedule::Schedule;
 
+#[doc(hidden)]
+pub use self::TaskProgress as Progress;
+
 /// These bounds keep a snapshot of the cluster state within one frame.
 pub const PLAN_BYTES_MAX: usize = 4 << 20;
 pub const TEXT_BYTES_MAX: usize = 8 << 10;
@@ -80,12 +83,12 @@ pub struct Task {
     /// It checks the task before it, so another node should run it.
     pub is_check: bool,
     pub worker: Option<NodeId>,
-    pub progress: Progress,
+    pub progress: TaskProgress,
     pub result: Option<Bytes>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Progress {
+pub struct TaskProgress {
     pub records: u64,
     /// An estimate; `None` while there is none.
     pub records_expected: Option<u64>,
@@ -106,7 +109,7 @@ pub enum JobChange {
     Report {
         task: u32,
         worker: NodeId,
-        progress: Progress,
+        progress: TaskProgress,
         result: Option<Bytes>,
         at_ms: u64,
     },
@@ -148,7 +151,7 @@ structs! {
     Backups { job ended last_number last_good needs_full }
     Job { number kind backup began_ms changed_ms settings plan tasks is_published }
     Task { stage is_check worker progress result }
-    Progress { records records_expected bytes }
+    TaskProgress { records records_expected bytes }
 }
 
 enums! {
@@ -241,7 +244,7 @@ impl Job {
             .find(|worker| !is_away(*worker))
     }
 
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let is_fresh = |task: &Task| task.worker.is_none() && task.result.is_none();
         let ends_alone = self
             .tasks
@@ -317,7 +320,7 @@ impl Cluster {
         }
         match (change, &mut backups.job) {
             (JobChange::NeedFull, _) => backups.needs_full = true,
-            (JobChange::Begin(job), None) if job.is_sound() => {
+            (JobChange::Begin(job), None) if job.is_valid() => {
                 (backups.job, backups.last_number) = (Some(Job { number: index, ..job }), index);
             }
             (JobChange::Begin(_), None) => return Err(Refusal::Unsound),

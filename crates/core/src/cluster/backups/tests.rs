@@ -50,7 +50,7 @@ fn done(job: &Job, task: usize, worker: NodeId) -> JobChange {
     JobChange::Report {
         task: task as u32,
         worker,
-        progress: Progress::default(),
+        progress: TaskProgress::default(),
         result,
         at_ms,
     }

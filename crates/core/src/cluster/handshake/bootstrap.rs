@@ -8,7 +8,7 @@
 //! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
 
 use crate::base::id::NodeId;
-use crate::cluster::handshake::{Hello, Origin, Reply, check, is_sound};
+use crate::cluster::handshake::{Hello, Origin, Reply, check, is_valid};
 use crate::cluster::{Arrival, Member, Snapshot};
 use crate::model::seal::Seals;
 
@@ -116,7 +116,7 @@ impl Bootstrap {
     /// Counts a node among the founders, or says why this node can't found with it.
     fn count<'a>(&self, reply: &'a Result<Reply, String>, founders: &mut Vec<&'a Hello>) -> Result<(), String> {
         let (hello, follows) = match reply {
-            Ok(Reply::NoCluster(hello, follows)) if is_sound(&hello.member) => (hello, *follows),
+            Ok(Reply::NoCluster(hello, follows)) if is_valid(&hello.member) => (hello, *follows),
             Ok(Reply::Wait(why) | Reply::Refused(why)) | Err(why) => return Err(why.clone()),
             Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Snapshot(..) | Reply::Removed(_) | Reply::NoCluster(..)) => {
                 return Err("its answer does not fit the question".into());

@@ -178,7 +178,7 @@ pub fn is_machine_name(name: &str) -> bool {
 /// The highest base port. A node may use the five ports above it.
 pub const BASE_PORT_MAX: u16 = 65_530;
 
-fn is_sound(member: &Member) -> bool {
+fn is_valid(member: &Member) -> bool {
     let has_ports = split_address(&member.address).is_some_and(|(_, port)| port <= BASE_PORT_MAX);
     let has_place = !member.dc.is_empty() && !member.rack.is_empty() && is_machine_name(member.machine());
     is_node_name(&member.name) && has_ports && has_place && member.capacity > 0
@@ -201,7 +201,7 @@ fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(
     if caller.standing.is_none() && !seals.takes(caller.seals) {
         return Err(Rejection::OtherSecret);
     }
-    if !is_sound(&caller.member) {
+    if !is_valid(&caller.member) {
         return Err(Rejection::Unsound);
     }
     for member in [&caller.member, &own.member] {

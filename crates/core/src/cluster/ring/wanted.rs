@@ -25,7 +25,7 @@ impl Wanted {
 
     /// Whether this is a valid setting for a bucket.
     #[must_use]
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let is_empty = |by_dc: &BTreeMap<Arc<str>, u8>| by_dc.values().any(|copies| *copies == 0);
         let has_empty = matches!(self, Self::ByDc(by_dc) if is_empty(by_dc));
         (1..=REPLICAS_MAX).contains(&self.copies()) && !has_empty

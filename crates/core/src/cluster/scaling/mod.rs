@@ -90,7 +90,7 @@ pub enum Decision {
     /// Nothing: all is well, or too little is known.
     Stay,
     /// This node alone has too much to do or to keep. More nodes would not help it; somebody should look at it.
-    Look(NodeId),
+    Check(NodeId),
     /// There should be so many nodes: never "one more", so that who hears it twice does it once.
     Scale(usize),
 }
@@ -125,7 +125,7 @@ pub fn decide(history: &History, limits: &Limits) -> Decision {
     if is_worth_a_step(nodes, enough) && !still_falls && history.lasts_ms() >= times.shrink_after_ms {
         return Decision::Scale(enough);
     }
-    history.outlier(limits).map_or(Decision::Stay, Decision::Look)
+    history.outlier(limits).map_or(Decision::Stay, Decision::Check)
 }
 
 fn is_worth_a_step(from: usize, down_to: usize) -> bool {

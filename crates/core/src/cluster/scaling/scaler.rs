@@ -14,7 +14,7 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::scaling::{Decision, History, Limits, Load, decide};
-use crate::cluster::{ChangeRequest, Cluster, Command, Obstacle, Phase, Survey};
+use crate::cluster::{ChangeRequest, Cluster, Command, LivenessView, Obstacle, Phase};
 
 /// An order that failed is given again after so long, in milliseconds.
 const AGAIN_MS: u64 = 10_000;
@@ -115,9 +115,9 @@ impl Scaler {
     }
 
     /// What is to be done now. Call it once a second.
-    pub fn look(&mut self, now: Time, is_leading: bool, cluster: &Cluster, survey: &Survey) -> Option<Action> {
-        let hindrance = hindrance(cluster, survey);
-        self.history.add(now, &loads(cluster, survey), hindrance.is_none());
+    pub fn look(&mut self, now: Time, is_leading: bool, cluster: &Cluster, liveness: &LivenessView) -> Option<Action> {
+        let hindrance = hindrance(cluster, liveness);
+        self.history.add(now, &loads(cluster, liveness), hindrance.is_none());
         self.note_members(cluster);
         let was_paused = std::mem::replace(&mut self.looked_at, now).ms_until(now) >= NEW_LEADER_MS;
         if !is_leading || was_paused {
@@ -134,14 +134,14 @@ impl Scaler {
         let present = self.members.len();
         let decision = match decide(&self.history, &self.limits_of(cluster)) {
             Decision::Scale(nodes) if nodes > present => Decision::Scale(nodes),
-            other => lacks_room(cluster).map_or(other, Decision::Look),
+            other => lacks_room(cluster).map_or(other, Decision::Check),
         };
         // A number does not say in which data centre nodes are to come or go.
         let dcs: BTreeSet<_> = cluster.living().map(|(_, member)| &member.dc).collect();
         let applies = self.mode == ScalingMode::Apply && dcs.len() == 1;
         self.state = hindrance.unwrap_or(match decision {
             Decision::Stay => State::Watching,
-            Decision::Look(node) => State::Hot(node),
+            Decision::Check(node) => State::Hot(node),
             Decision::Scale(nodes) if applies => State::Changing(nodes),
             Decision::Scale(nodes) => State::Proposing(nodes),
         });
@@ -152,7 +152,7 @@ impl Scaler {
                 self.history = History::new(self.limits.times);
                 Some(Action::Drain(shrinkage(nodes, cluster)))
             }
-            Decision::Stay | Decision::Look(_) => self.order(now, cluster).map(Action::Execute),
+            Decision::Stay | Decision::Check(_) => self.order(now, cluster).map(Action::Execute),
         }
     }
 
@@ -220,28 +220,28 @@ fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
 }
 
 /// Why the current load is no basis for a decision.
-fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
+fn hindrance(cluster: &Cluster, liveness: &LivenessView) -> Option<State> {
     if !cluster.is_settled() && lacks_room(cluster).is_none() {
         let staying = cluster.living().filter(|(_, member)| member.may_hold()).count();
         return Some(State::Changing(staying + cluster.nodes_awaited() as usize));
     }
     // A node with a full disk is not ready, and is a reason to grow.
     let counts = |node| {
-        survey
+        liveness
             .usage
             .get(&node)
-            .is_some_and(|usage| usage.is_ready || survey.full.contains(&node))
+            .is_some_and(|usage| usage.is_ready || liveness.full.contains(&node))
     };
     let missing = cluster
         .living()
-        .find(|(node, _)| survey.away.contains(node) || !counts(*node));
+        .find(|(node, _)| liveness.away.contains(node) || !counts(*node));
     missing.map(|(node, _)| State::Missing(node))
 }
 
-fn loads(cluster: &Cluster, survey: &Survey) -> Vec<Load> {
+fn loads(cluster: &Cluster, liveness: &LivenessView) -> Vec<Load> {
     let share = |percent: u8| f64::from(percent.min(100)) / 100.0;
     let load = |(node, _)| {
-        let usage = survey.usage.get(&node)?;
+        let usage = liveness.usage.get(&node)?;
         Some(Load {
             node,
             busy: share(usage.busy_percent),

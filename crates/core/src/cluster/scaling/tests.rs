@@ -6,14 +6,14 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::scaling::{Action, Limits, Order, Scaler, ScalingMode, State, Times};
 use crate::cluster::tests::histories::next_steps;
-use crate::cluster::{Arrival, Chore, Cluster, Command, Member, Planner, Survey};
+use crate::cluster::{Arrival, Cluster, Command, LivenessView, Member, Planner, PlannerTask};
 use crate::gossip::member::Usage;
 use crate::model::bucket::Bucket;
 
 struct World {
     cluster: Cluster,
     planner: Planner,
-    survey: Survey,
+    liveness: LivenessView,
     /// Those of two nodes.
     scalers: [Scaler; 2],
     leader: usize,
@@ -46,7 +46,7 @@ impl World {
         Self {
             cluster: Cluster::found(7, 16, members, Bucket::initial()),
             planner: Planner::default(),
-            survey: Survey::default(),
+            liveness: LivenessView::default(),
             scalers: [(); 2].map(|()| scaler(mode, Time(0))),
             leader: 0,
             now: Time(0),
@@ -81,15 +81,14 @@ impl World {
                 is_ready: true,
                 ..Usage::default()
             };
-            self.survey.usage = self.cluster.members().map(|(id, _)| (id, usage)).collect();
+            self.liveness.usage = self.cluster.members().map(|(id, _)| (id, usage)).collect();
             while let Some(step) = next_steps(&self.cluster).pop() {
                 self.apply(step);
             }
-            let chore = self
+            let task = self
                 .planner
-                .look(self.now, &Arc::new(self.cluster.clone()), &self.survey);
-            chore
-                .and_then(Chore::work)
+                .look(self.now, &Arc::new(self.cluster.clone()), &self.liveness);
+            task.and_then(PlannerTask::work)
                 .into_iter()
                 .for_each(|command| self.apply(command));
             (0..2).for_each(|at| self.look(at));
@@ -97,10 +96,10 @@ impl World {
     }
 
     fn look(&mut self, at: usize) {
-        match self.scalers[at].look(self.now, at == self.leader, &self.cluster, &self.survey) {
+        match self.scalers[at].look(self.now, at == self.leader, &self.cluster, &self.liveness) {
             Some(Action::Propose(command)) => self.apply(command),
             Some(Action::Drain(change_request)) => {
-                if let Ok(preview) = change_request.preview(&self.cluster, &self.survey) {
+                if let Ok(preview) = change_request.preview(&self.cluster, &self.liveness) {
                     self.apply(preview.command);
                 }
             }
@@ -176,10 +175,10 @@ fn an_order_is_repeated_until_it_is_taken_and_taken_back_if_nobody_comes() {
 #[test]
 fn nothing_is_done_while_a_node_is_away_or_after_an_abort() {
     let mut world = World::new(ScalingMode::Apply, &THREE);
-    world.survey.away.insert(NodeId(2));
+    world.liveness.away.insert(NodeId(2));
     world.pass(100, 240);
     assert_eq!((world.ordered(), world.state()), (vec![], State::Missing(NodeId(2))));
-    world.survey.away.clear();
+    world.liveness.away.clear();
     world.pass(40, 240);
     world.apply(Command::CallOff {
         expected: world.cluster.epoch(),

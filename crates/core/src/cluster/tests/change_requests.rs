@@ -7,7 +7,7 @@ use crate::base::random::Random;
 use crate::cluster::ring::Wanted;
 use crate::cluster::tests::histories::{places, settle};
 use crate::cluster::tests::{Group, member};
-use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, PartId, Plan};
+use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, PartId, RingPlan};
 use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 64;
@@ -40,8 +40,8 @@ fn join(group: &mut Group, nodes: std::ops::RangeInclusive<u32>, dcs: u32) {
     }
 }
 
-fn plan(group: &Group) -> Result<Plan, Obstacle> {
-    Plan::new(&group.cluster, &Conditions::default())
+fn plan(group: &Group) -> Result<RingPlan, Obstacle> {
+    RingPlan::new(&group.cluster, &Conditions::default())
 }
 
 fn drain(group: &mut Group, node: u32) {
@@ -53,7 +53,7 @@ fn drain(group: &mut Group, node: u32) {
 }
 
 /// Carries out the plan.
-fn carry_out(group: &mut Group, plan: Plan) {
+fn carry_out(group: &mut Group, plan: RingPlan) {
     let (expected, goals) = (group.cluster.epoch, plan.goals);
     group
         .apply(Command::Plan { expected, goals })
@@ -147,7 +147,7 @@ fn a_bucket_gets_so_many_copies_in_each_data_centre() {
         );
     }
     group.resize(1, 1).expect("nothing moves");
-    let plan = Plan::new(&group.cluster, &Conditions::default()).expect("there is room");
+    let plan = RingPlan::new(&group.cluster, &Conditions::default()).expect("there is room");
     assert!(
         plan.moves.iter().filter(|next| next.target.is_some()).count() <= 32,
         "one of four replicas stays"
@@ -164,14 +164,14 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
         partition_bytes: BTreeMap::from([(placement, 100)]),
         ..Conditions::default()
     };
-    assert!(Plan::new(&group.cluster, &conditions).is_ok());
+    assert!(RingPlan::new(&group.cluster, &conditions).is_ok());
     conditions.free.insert(NodeId(4), 4_799);
     let full = Obstacle::Full {
         node: NodeId(4),
         bytes: 4_800,
         free: 4_799,
     };
-    assert_eq!(Plan::new(&group.cluster, &conditions), Err(full));
+    assert_eq!(RingPlan::new(&group.cluster, &conditions), Err(full));
 }
 
 /// If only the goals that a plan changes were counted, two change requests in a row could fill a disk.
@@ -193,7 +193,7 @@ fn moves_that_are_under_way_count_against_a_disk() {
             ..Conditions::default()
         };
         assert_eq!(
-            Plan::new(&group.cluster, &conditions),
+            RingPlan::new(&group.cluster, &conditions),
             Err(Obstacle::Full { node, bytes, free: 0 })
         );
     }
@@ -207,7 +207,7 @@ fn who_is_away_keeps_its_copies_and_gets_none() {
         away: nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>(),
         ..Conditions::default()
     };
-    let plan = Plan::new(&group.cluster, &away(&[1, 5])).expect("there is room");
+    let plan = RingPlan::new(&group.cluster, &away(&[1, 5])).expect("there is room");
     assert!(
         plan.moves.iter().all(|next| next.target == Some(NodeId(6))),
         "{:?}",
@@ -217,7 +217,7 @@ fn who_is_away_keeps_its_copies_and_gets_none() {
     let mut group = cluster(3, 1);
     join(&mut group, 4..=4, 1);
     drain(&mut group, 2);
-    let plan = Plan::new(&group.cluster, &away(&[4])).expect("there is room");
+    let plan = RingPlan::new(&group.cluster, &away(&[4])).expect("there is room");
     assert_eq!((plan.goals.len(), plan.waiting.len()), (0, 64));
 }
 

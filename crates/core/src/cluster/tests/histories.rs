@@ -6,7 +6,9 @@ use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::random::Random;
 use crate::cluster::ring::Wanted;
 use crate::cluster::tests::{Group, member};
-use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Member, Part, PartId, Plan, Replicas, Stage, Step};
+use crate::cluster::{
+    Change, Cluster, Command, Conditions, Copies, Member, Part, PartId, Replicas, RingPlan, Stage, Step,
+};
 use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 4;
@@ -145,7 +147,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
                 away,
                 ..Conditions::default()
             };
-            let goals = Plan::new(cluster, &conditions).map_or_else(|_| Vec::new(), |plan| plan.goals);
+            let goals = RingPlan::new(cluster, &conditions).map_or_else(|_| Vec::new(), |plan| plan.goals);
             Command::Plan { expected, goals }
         }
         12..15 => {
@@ -316,7 +318,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
         settle(&mut group, &mut random);
         // The second plan names those as fallbacks that were replicas before the first.
         for _ in 0..2 {
-            if let Ok(plan) = Plan::new(&group.cluster, &Conditions::default()) {
+            if let Ok(plan) = RingPlan::new(&group.cluster, &Conditions::default()) {
                 assert_eq!(plan.waiting, [], "nothing moves, so nothing stands in the way");
                 let (expected, goals) = (group.cluster.epoch, plan.goals);
                 group
@@ -326,7 +328,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
                 planned += 1;
             }
         }
-        if let Ok(plan) = Plan::new(&group.cluster, &Conditions::default()) {
+        if let Ok(plan) = RingPlan::new(&group.cluster, &Conditions::default()) {
             assert_eq!(plan.goals, [], "all is where it is to be");
         }
     }

@@ -9,7 +9,7 @@ use crate::cluster::handshake::tests::joiner;
 use crate::cluster::handshake::{Hello, JoinGate};
 use crate::cluster::ring::Ring;
 use crate::cluster::tests::PLACE;
-use crate::cluster::{Arrival, Cluster, Command, Member, Part, Phase, Replicas, Survey};
+use crate::cluster::{Arrival, Cluster, Command, LivenessView, Member, Part, Phase, Replicas};
 use crate::gossip::member::Usage;
 use crate::model::bucket::Bucket;
 use crate::model::seal::Seals;
@@ -115,13 +115,13 @@ fn a_machine_may_stop_only_if_the_others_make_every_quorum() {
             is_ready: true,
             ..Usage::default()
         };
-        let survey = Survey {
+        let liveness = LivenessView {
             usage: cluster.members().map(|(id, _)| (id, ready)).collect(),
             away: away.iter().copied().map(NodeId).collect(),
-            ..Survey::default()
+            ..LivenessView::default()
         };
         let (nodes, ring) = (cluster.nodes_beside(NodeId(1)), Ring::of(Arc::new(cluster)));
-        survey.may_stop(&nodes, &ring).map_err(|needed| needed.unfit)
+        liveness.may_stop(&nodes, &ring).map_err(|needed| needed.unfit)
     };
     assert_eq!(verdict("aabbcc", &[2]), Ok(()));
     assert_eq!(verdict("aabbcc", &[6]), Err(vec![NodeId(6)]));

@@ -10,8 +10,8 @@ use crate::cluster::ring::{Ring, Wanted};
 use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
-    ChangeRequest, Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Planner, Refusal,
-    Step, Survey,
+    ChangeRequest, Cluster, Command, Conditions, Duty, LivenessView, Member, Objection, Obstacle, Phase, Planner,
+    Refusal, RingPlan, Step,
 };
 use crate::gossip::member::Usage;
 use crate::model::bucket::{Bucket, Conflict};
@@ -21,7 +21,7 @@ const TICK_MS: u64 = 250;
 struct World {
     group: Group,
     planner: Planner,
-    survey: Survey,
+    liveness: LivenessView,
     now: Time,
     random: Random,
     /// Of ten proposals of the planner, so many are lost.
@@ -36,7 +36,7 @@ impl World {
         Self {
             group: Group { cluster, index: 1 },
             planner: Planner::default(),
-            survey: Survey::default(),
+            liveness: LivenessView::default(),
             now: Time(0),
             random: Random::new(seed),
             lost_of_ten: 0,
@@ -57,7 +57,7 @@ impl World {
     fn change_request(&mut self, fill: impl FnOnce(&mut ChangeRequest)) -> Result<(), Objection> {
         let mut change_request = ChangeRequest::default();
         fill(&mut change_request);
-        let preview = change_request.preview(&self.group.cluster, &self.survey)?;
+        let preview = change_request.preview(&self.group.cluster, &self.liveness)?;
         self.group.apply(preview.command).expect("it was tried");
         Ok(())
     }
@@ -67,10 +67,10 @@ impl World {
         for _ in 0..ms / TICK_MS {
             self.now = self.now.plus_ms(TICK_MS);
             let cluster = Arc::new(self.group.cluster.clone());
-            let chore = self.planner.look(self.now, &cluster, &self.survey);
-            self.survey.voters = cluster.voters(&self.survey.voters, |_| false, |_| false);
+            let task = self.planner.look(self.now, &cluster, &self.liveness);
+            self.liveness.voters = cluster.voters(&self.liveness.voters, |_| false, |_| false);
             (0..4).for_each(|_| self.step());
-            if let Some(command) = chore.and_then(|chore| chore.work())
+            if let Some(command) = task.and_then(|task| task.work())
                 && self.random.below(10) >= self.lost_of_ten
             {
                 let _ = self
@@ -94,7 +94,7 @@ impl World {
             Step::Finish => [source, None],
             Step::Clear(node) | Step::Ready(node) => [Some(node), None],
         };
-        if !needed.iter().flatten().any(|node| self.survey.away.contains(node)) {
+        if !needed.iter().flatten().any(|node| self.liveness.away.contains(node)) {
             self.group.apply(Command::Steps(drawn.clone())).expect("it is next");
             self.copied += u32::from(step == Step::Switch && target.is_some());
         }
@@ -109,15 +109,15 @@ impl World {
         }
         let cluster = &self.group.cluster;
         assert_eq!(
-            Plan::new(cluster, &Conditions::default()).map(|plan| plan.goals),
+            RingPlan::new(cluster, &Conditions::default()).map(|plan| plan.goals),
             Ok(Vec::new())
         );
         cluster.shares().values().map(|share| share.holds).collect()
     }
 
     fn kill(&mut self, node: u32) {
-        self.survey.away.insert(NodeId(node));
-        self.survey.dead.insert(NodeId(node));
+        self.liveness.away.insert(NodeId(node));
+        self.liveness.dead.insert(NodeId(node));
     }
 
     fn measure(&mut self, node: u32, data_bytes: u64, free_bytes: u64) {
@@ -127,7 +127,7 @@ impl World {
             is_ready: true,
             ..Usage::default()
         };
-        self.survey.usage.insert(NodeId(node), usage);
+        self.liveness.usage.insert(NodeId(node), usage);
     }
 }
 
@@ -186,7 +186,7 @@ fn a_change_request_that_a_script_repeats_decides_nothing_and_the_change_ends() 
             world.kill(4);
         }
         world.change_request(fill).expect("nothing is in the way");
-        world.survey.away.clear();
+        world.liveness.away.clear();
         for tick in 0..400 {
             let before = world.group.cluster.clone();
             let answer = world.change_request(fill);
@@ -239,7 +239,7 @@ fn a_change_request_that_only_seems_to_be_under_way_is_refused() {
         ..ChangeRequest::default()
     };
     let repeat = change_request
-        .preview(&world.group.cluster, &world.survey)
+        .preview(&world.group.cluster, &world.liveness)
         .expect("three stay");
     world.group.call_off().expect("it always may be");
     assert_eq!(world.group.apply(repeat.command), Err(Refusal::Stale));
@@ -303,13 +303,13 @@ fn moves_to_a_dead_target_are_called_off_after_five_minutes_and_planned_again_wh
     let (mut world, target) = (World::new(3, 1), NodeId(4));
     world.join();
     world.pass_ms(1_500);
-    world.survey.away.insert(target);
-    let duties = |world: &World| Vec::from_iter(world.group.cluster.waits(&world.survey).into_keys());
+    world.liveness.away.insert(target);
+    let duties = |world: &World| Vec::from_iter(world.group.cluster.waits(&world.liveness).into_keys());
     world.pass_ms(290_000);
     assert_eq!(duties(&world), [(target, Duty::Take)]);
     world.pass_ms(40_000);
     assert_eq!(duties(&world), [(target, Duty::Clear)]);
-    world.survey.away.clear();
+    world.liveness.away.clear();
     assert_eq!(world.settle(), [12; 4]);
 }
 
@@ -328,7 +328,7 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
     world
         .change_request(|change_request| change_request.replace = BTreeMap::from([("n2".into(), None)]))
         .expect("it is a member");
-    world.survey.away.clear();
+    world.liveness.away.clear();
     world.pass_ms(60_000);
     world.join();
     assert_eq!((world.settle(), world.copied), (vec![12; 4], 12));
@@ -345,7 +345,7 @@ fn only_a_dead_node_is_removed_and_only_if_that_was_agreed() {
             change_request.removes = Some(names(agreed).into_iter().collect());
         })
     };
-    world.survey.away.insert(NodeId(2));
+    world.liveness.away.insert(NodeId(2));
     assert_eq!(replace(&mut world, &[2]), Err(Objection::InDoubt("n2".into())));
     world.kill(2);
     assert_eq!(replace(&mut world, &[]), Err(Objection::Refused(Refusal::Stale)));
@@ -363,7 +363,7 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
     for awaited in [2, 1] {
         world.pass_ms(10_000);
         assert_eq!(
-            (world.group.cluster.nodes_awaited(), world.survey.voters.len()),
+            (world.group.cluster.nodes_awaited(), world.liveness.voters.len()),
             (awaited, 3)
         );
         world.join();
@@ -384,7 +384,7 @@ fn a_replacement_during_a_leave_waits_for_one_node() {
         .change_request(|change_request| change_request.replace = [("n3".into(), None)].into())
         .expect("a successor comes");
     assert_eq!(world.group.cluster.nodes_awaited(), 1);
-    world.survey.away.clear();
+    world.liveness.away.clear();
     world.join();
     assert_eq!(world.settle(), [16; 3]);
 }
@@ -432,7 +432,7 @@ fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
     world
         .change_request(|change_request| change_request.remove = names(&[4]))
         .expect("it is lost anyway");
-    world.survey.away.clear();
+    world.liveness.away.clear();
     world.pass_ms(60_000);
     let cluster = &world.group.cluster;
     let holds = Vec::from_iter(cluster.shares().values().map(|share| share.holds));
@@ -486,7 +486,7 @@ fn a_node_may_stop_only_if_the_others_make_every_quorum() {
     let ring = Ring::of(Arc::new(world.group.cluster.clone()));
     let verdict = |world: &World, node| {
         world
-            .survey
+            .liveness
             .may_stop(&[NodeId(node)], &ring)
             .map_err(|needed| needed.unfit)
     };
@@ -494,7 +494,7 @@ fn a_node_may_stop_only_if_the_others_make_every_quorum() {
     assert_eq!((verdict(&world, 1), verdict(&world, 3)), (Err(vec![NodeId(3)]), Ok(())));
     world.measure(3, 0, 0);
     assert_eq!(verdict(&world, 1), Ok(()));
-    world.survey.away.insert(NodeId(2));
+    world.liveness.away.insert(NodeId(2));
     assert_eq!(verdict(&world, 1), Err(vec![NodeId(2)]));
 }
 
@@ -514,7 +514,7 @@ fn any_change_requests_come_to_rest_while_nodes_are_away_and_settle_when_all_are
             epochs.push(world.group.cluster.epoch());
             world.pass_ms(20_000);
         }
-        world.survey.away.clear();
+        world.liveness.away.clear();
         // Removals may have left too few for a leaver's copies.
         (0..3).for_each(|_| world.join());
         world.settle();
@@ -538,7 +538,7 @@ fn disturb(world: &mut World) {
             world.kill(node);
             drop(world.change_request(|change_request| change_request.remove = names(&[node])));
         }
-        6 => world.survey.away = [NodeId(node)].into(),
+        6 => world.liveness.away = [NodeId(node)].into(),
         7 => {
             let resize = world.group.cluster.to_resize(BucketId(1), Wanted::Copies(number));
             let _ = world.group.apply(resize.expect("it is a bucket"));
@@ -547,5 +547,5 @@ fn disturb(world: &mut World) {
         _ => world.planner = Planner::default(),
     }
     let cluster = &world.group.cluster;
-    world.survey.away.retain(|node| !cluster.was_removed(*node));
+    world.liveness.away.retain(|node| !cluster.was_removed(*node));
 }

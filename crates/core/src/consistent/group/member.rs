@@ -14,11 +14,11 @@ use crate::consistent::job_context::database_of;
 use crate::consistent::leader::leadership_transfer::LeadershipTransfer;
 use crate::consistent::leader::service::Service;
 use crate::consistent::placement::part_of;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::raft_log::loader::Loader;
 use crate::consistent::reads::stale::StaleReader;
 use crate::consistent::records;
-use crate::consistent::sending::say;
+use crate::consistent::sending::send_about_group;
 use crate::consistent::settings::Settings;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::gossip::liveness::Liveness;
@@ -36,10 +36,10 @@ const PRE_VOTE_MS: u64 = 400;
 
 #[derive(Debug)]
 pub(crate) struct GroupMember {
-    pub journal: Journal,
+    pub raft_log: RaftLog,
     pub transfer: SnapshotTransfer,
     pub service: Option<Service>,
-    pub handover: LeadershipTransfer,
+    pub leadership_transfer: LeadershipTransfer,
     pub stale_reader: StaleReader,
     /// At a leader: the followers that have reported the group as quiescent, and when. The latest comes last.
     pub reporters: Vec<(NodeId, Time)>,
@@ -55,14 +55,14 @@ pub(crate) struct GroupMember {
 }
 
 impl GroupMember {
-    pub(crate) fn new(mut journal: Journal) -> Self {
+    pub(crate) fn new(mut raft_log: RaftLog) -> Self {
         Self {
-            transfer: SnapshotTransfer::new(&mut journal),
-            stale_reader: StaleReader::new(&mut journal),
-            election: (journal.raft.term(), Time(0)),
-            journal,
+            transfer: SnapshotTransfer::new(&mut raft_log),
+            stale_reader: StaleReader::new(&mut raft_log),
+            election: (raft_log.raft.term(), Time(0)),
+            raft_log,
             service: None,
-            handover: LeadershipTransfer::default(),
+            leadership_transfer: LeadershipTransfer::default(),
             reporters: Vec::new(),
             loader: Loader::default(),
             member_ids: BTreeMap::new(),
@@ -72,36 +72,36 @@ impl GroupMember {
     }
 
     /// Does what follows from the last event.
-    pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
-        if !self.journal.is_member() {
+    pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        if !self.raft_log.is_member() {
             return;
         }
-        self.handover.is_leaving = settings.is_leaving;
-        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.space == DiskSpace::Enough;
-        self.journal.keep_to_share(site);
-        self.loader.go_on(&self.journal, site);
+        self.leadership_transfer.is_leaving = settings.is_leaving;
+        self.raft_log.is_fit = !settings.is_leaving && !site.health.slow && site.health.space == DiskSpace::Enough;
+        self.raft_log.keep_to_share(site);
+        self.loader.advance(&self.raft_log, site);
         if !settings.is_discarding {
-            self.transfer.go_on(&mut self.journal, site);
+            self.transfer.advance(&mut self.raft_log, site);
         }
         self.follow_leadership(settings, site);
-        while let Some(news) = self.journal.news.pop() {
+        while let Some(news) = self.raft_log.news.pop() {
             self.on_news(news, site);
         }
         if let Some(service) = &mut self.service {
-            (service.database).drain_wide_locks(self.journal.raft.is_about_to_hand_over(site.now.time));
-            service.run(&mut self.journal, storage, site);
+            (service.database).drain_wide_locks(self.raft_log.raft.is_about_to_hand_over(site.now.time));
+            service.run(&mut self.raft_log, storage, site);
         }
         self.wait_for_wide_locks(site);
-        self.handover.observe(&self.journal, site.now.time);
+        self.leadership_transfer.observe(&self.raft_log, site.now.time);
     }
 
     /// A leader that a move takes away lets the transactions with wide locks finish first. It grants no further ones,
     /// so the wait ends with their timeouts at the latest.
     fn wait_for_wide_locks(&mut self, site: &mut Site) {
-        let has_one = |service: &Service| service.has_wide_transaction(&self.journal);
-        let waits = !self.journal.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
-        if waits != self.journal.raft.delays_abdication() {
-            (self.journal).act(site, |raft, now, out| raft.delay_abdication(now, waits, out));
+        let has_one = |service: &Service| service.has_wide_transaction(&self.raft_log);
+        let waits = !self.raft_log.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
+        if waits != self.raft_log.raft.delays_abdication() {
+            (self.raft_log).act(site, |raft, now, out| raft.delay_abdication(now, waits, out));
         }
     }
 
@@ -109,14 +109,14 @@ impl GroupMember {
     pub(crate) fn held(&self) -> Held {
         let pages = self.transfer.bytes();
         let service = self.service.as_ref().map(Service::held).unwrap_or_default();
-        Held { pages, ..service }.plus(self.journal.held())
+        Held { pages, ..service }.plus(self.raft_log.held())
     }
 
     /// True if it waits for other groups to free some of the backlog budget.
     pub(crate) fn is_starved(&self) -> bool {
         match &self.service {
-            Some(service) => service.is_starved(&self.journal),
-            None => self.journal.is_starved(),
+            Some(service) => service.is_starved(&self.raft_log),
+            None => self.raft_log.is_starved(),
         }
     }
 
@@ -125,46 +125,54 @@ impl GroupMember {
         let is_calm = self
             .service
             .as_ref()
-            .is_some_and(|service| !service.is_in_long_job(now) && !service.has_wide_transaction(&self.journal));
-        is_calm && self.handover.steady_successor(node, &self.journal, now).is_some()
+            .is_some_and(|service| !service.is_in_long_job(now) && !service.has_wide_transaction(&self.raft_log));
+        is_calm
+            && self
+                .leadership_transfer
+                .steady_successor(node, &self.raft_log, now)
+                .is_some()
     }
 
     /// A member serves while it leads and lacks no records. Calls that an ended service has not answered are resent.
     fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
-        let term = self.journal.raft.term();
+        let term = self.raft_log.raft.term();
         if term != self.election.0 {
-            let allowed_ms = ELECTION_MS * self.journal.raft.election_backoff();
+            let allowed_ms = ELECTION_MS * self.raft_log.raft.election_backoff();
             self.election = (term, site.now.time.plus_ms(allowed_ms));
         }
-        let serves = self.journal.is_leading() && (self.journal.lack.is_none() || active(Mutant::ServesWhileLacking));
+        let serves = self.raft_log.is_leading() && (self.raft_log.lack.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
             // Nodes without a log would not hear of it until their calls are late.
             let is_voter = |node: NodeId| {
-                self.journal
+                self.raft_log
                     .raft
                     .voters()
                     .iter()
                     .any(|member_id| member_id.node == node)
             };
             let own = site.id;
-            for node in ended.askers.into_iter().filter(|node| !is_voter(*node) && *node != own) {
-                say(
+            for node in ended
+                .callers
+                .into_iter()
+                .filter(|node| !is_voter(*node) && *node != own)
+            {
+                send_about_group(
                     &[node],
-                    self.journal.group,
+                    self.raft_log.group,
                     GroupMessage::Status(self.status(node, site)),
                     site,
                 );
             }
         }
         if serves && self.service.is_none() {
-            let database = database_of(&self.journal, &settings.languages, site);
-            self.service = Some(Service::new(database, &self.journal));
+            let database = database_of(&self.raft_log, &settings.languages, site);
+            self.service = Some(Service::new(database, &self.raft_log));
             self.choose_members(site);
         }
     }
 
     fn on_news(&mut self, news: Effect, site: &mut Site) {
-        match (news, &mut self.service, self.journal.raft.leader()) {
+        match (news, &mut self.service, self.raft_log.raft.leader()) {
             (Effect::Confirmed(heartbeat), Some(service), _) => service.read_index.on_confirmed(heartbeat),
             (Effect::Replaced(member_id), ..) if self.member_ids.get(&member_id.node) != Some(&member_id) => {
                 self.member_ids.insert(member_id.node, member_id);
@@ -173,9 +181,9 @@ impl GroupMember {
             (Effect::Diverged, ..) => self.on_diverged(site),
             (Effect::Behind, _, Some(leader)) => {
                 self.is_behind = true;
-                say(
+                send_about_group(
                     &[leader.node],
-                    self.journal.group,
+                    self.raft_log.group,
                     GroupMessage::StatusRequest { is_needed: false },
                     site,
                 );
@@ -187,53 +195,53 @@ impl GroupMember {
     /// Any record may show entries that the group has lost, so a snapshot transfer replaces all. Its pages reflect at
     /// least as many entries as this member has applied, and so cover the leader's entries that it has skipped.
     fn on_diverged(&mut self, site: &mut Site) {
-        let term = self.journal.raft.term();
+        let term = self.raft_log.raft.term();
         if self.diverged_in.replace(term) != Some(term) {
-            let bucket = site.routing.ring().cluster().bucket_of(self.journal.group);
+            let bucket = site.routing.ring().cluster().bucket_of(self.raft_log.group);
             site.notice(Notice::Diverged { bucket });
-            self.on_damage(records::bounds(self.journal.bucket()), site);
+            self.on_damage(records::bounds(self.raft_log.bucket()), site);
         }
     }
 
     /// Runs a few times a second.
-    pub(crate) fn look(&mut self, site: &mut Site) {
+    pub(crate) fn check(&mut self, site: &mut Site) {
         let now = site.now.time;
-        if self.journal.raft.leader().is_none() && now >= self.election.1 {
-            self.journal.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
+        if self.raft_log.raft.leader().is_none() && now >= self.election.1 {
+            self.raft_log.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
         }
         if let Some(service) = &mut self.service {
             service.is_sweep_due = true;
-            let is_fit = |node| self.handover.is_fit(node);
-            service.shortage.look(&self.journal, is_fit, site);
+            let is_fit = |node| self.leadership_transfer.is_fit(node);
+            service.disk_shortage.check(&self.raft_log, is_fit, site);
             service
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.sending_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
-            if self.journal.raft.has_committed_in_term() {
-                self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
+            if self.raft_log.raft.has_committed_in_term() {
+                self.stale_reader.on_own_commit(self.raft_log.raft.committed(), now);
             }
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
-        self.journal.reaches_all = !self
-            .journal
+        self.raft_log.reaches_all = !self
+            .raft_log
             .raft
             .voters()
             .iter()
             .any(|member_id| is_cut_off(member_id.node));
-        self.handover.look(&mut self.journal, site);
+        self.leadership_transfer.check(&mut self.raft_log, site);
     }
 
     fn choose_members(&mut self, site: &mut Site) {
-        let Some(part) = part_of(self.journal.group, site).filter(|_| self.journal.is_leading()) else {
+        let Some(part) = part_of(self.raft_log.group, site).filter(|_| self.raft_log.is_leading()) else {
             return;
         };
         let member_id_of = |node: NodeId| {
             if node == site.id {
-                return Some(self.journal.member_id());
+                return Some(self.raft_log.member_id());
             }
             let voting = self
-                .journal
+                .raft_log
                 .raft
                 .voters()
                 .iter()
@@ -251,80 +259,82 @@ impl GroupMember {
             voters: part.next_replicas().into_iter().filter_map(member_id_of).collect(),
             learners: part.wanted().into_iter().filter_map(member_id_of).collect(),
         };
-        self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
+        self.raft_log.act(site, |raft, now, out| raft.change(now, goal, out));
     }
 
     pub(crate) fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
-        let journal = &mut self.journal;
-        let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
-        if !is_for_this || !journal.is_member() {
+        let raft_log = &mut self.raft_log;
+        let is_for_this = header.era == raft_log.era && message.from.node == from && message.to.node == site.id;
+        if !is_for_this || !raft_log.is_member() {
             return;
         }
-        self.handover.on_group_message(from, header.is_fit, site.now.time);
+        self.leadership_transfer
+            .on_group_message(from, header.is_fit, site.now.time);
         let (sender, term, mut commit) = (message.from, message.term, None);
         if let raft::Rpc::Append(append) = &message.rpc {
             self.is_behind &= append.is_start;
             commit = Some(append.commit);
         }
-        journal.on_raft(header, message, site);
-        let is_of_leader = journal.raft.leader() == Some(sender) && journal.raft.term() == term;
-        if let Some(index) = commit.filter(|_| is_of_leader && journal.raft.has_committed_in_term()) {
+        raft_log.on_raft(header, message, site);
+        let is_of_leader = raft_log.raft.leader() == Some(sender) && raft_log.raft.term() == term;
+        if let Some(index) = commit.filter(|_| is_of_leader && raft_log.raft.has_committed_in_term()) {
             self.stale_reader.on_leader_commit(index, site.now.time);
         }
     }
 
     /// This member's reply to a status request.
     pub(crate) fn status(&self, asker: NodeId, site: &Site) -> Status {
-        let (journal, raft) = (&self.journal, &self.journal.raft);
+        let (raft_log, raft) = (&self.raft_log, &self.raft_log.raft);
         let is_out = raft
             .settled_voters()
             .is_some_and(|voters| voters.iter().all(|member_id| member_id.node != asker));
         let part =
-            part_of(journal.group, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
+            part_of(raft_log.group, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
         Status {
-            member_id: journal.is_member().then(|| journal.member_id()),
-            era: journal.era,
+            member_id: raft_log.is_member().then(|| raft_log.member_id()),
+            era: raft_log.era,
             term: raft.term(),
-            is_leading: journal.is_leading(),
+            is_leading: raft_log.is_leading(),
             voters: raft.voters().to_vec(),
             last: raft.last(),
             trimmed: raft.trimmed(),
-            is_refilling: journal.lack.as_ref().is_some_and(|lack| lack.is_refill),
-            start: raft.start_at(journal.stored()).filter(|_| journal.lack.is_none()),
-            time_ms: journal.time_ms(site.now.time),
-            dismissed_at: part.filter(|_| is_out && journal.is_leading()).map(|part| part.epoch),
+            is_refilling: raft_log.lack.as_ref().is_some_and(|lack| lack.is_refill),
+            start: raft.start_at(raft_log.stored()).filter(|_| raft_log.lack.is_none()),
+            time_ms: raft_log.time_ms(site.now.time),
+            dismissed_at: part.filter(|_| is_out && raft_log.is_leading()).map(|part| part.epoch),
         }
     }
 
     /// True if a status comes from a leader that is no older than any that this member has heard of.
     pub(crate) fn follows(&self, status: &Status) -> bool {
-        status.is_leading && status.era == self.journal.era && status.term >= self.journal.raft.term()
+        status.is_leading && status.era == self.raft_log.era && status.term >= self.raft_log.raft.term()
     }
 
     /// A member that is behind gives up its records only for those of a leader that has them all.
     pub(crate) fn on_status(&mut self, status: &Status, site: &mut Site) {
         if let Some(leader) = status
             .member_id
-            .filter(|_| status.is_leading && status.era == self.journal.era && status.term < self.journal.raft.term())
+            .filter(|_| status.is_leading && status.era == self.raft_log.era && status.term < self.raft_log.raft.term())
         {
             // Else a removed member that once stood for election would never believe its dismissal.
-            self.journal.act(site, |raft, _, out| raft.on_older_leader(leader, out));
+            self.raft_log
+                .act(site, |raft, _, out| raft.on_older_leader(leader, out));
         }
         if let Some(start) = status.start.clone()
             && self.follows(status)
-            && status.term == self.journal.raft.term()
+            && status.term == self.raft_log.raft.term()
             && std::mem::take(&mut self.is_behind)
         {
-            self.journal.restart_at(start, status.time_ms, site);
-            self.transfer.begin_again(&mut self.journal);
+            self.raft_log.restart_at(start, status.time_ms, site);
+            self.transfer.begin_again(&mut self.raft_log);
         }
     }
 
     /// The records between two names of the store are damaged. The token names the write that notes it.
     pub(crate) fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
-        self.transfer.begin_again(&mut self.journal);
+        self.transfer.begin_again(&mut self.raft_log);
         self.service = None;
-        self.journal.begin_lack(range, site)
+        self.raft_log.begin_lack(range, site)
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
@@ -336,19 +346,19 @@ impl GroupMember {
             self.stale_reader.on_stored(reply, site);
             None
         } else if self.loader.awaits(token) {
-            self.loader.on_stored(reply, &mut self.journal, site);
+            self.loader.on_stored(reply, &mut self.raft_log, site);
             None
-        } else if self.journal.on_stored(token, reply == StoreReply::Done, site) {
+        } else if self.raft_log.on_stored(token, reply == StoreReply::Done, site) {
             None
         } else {
-            self.transfer.on_stored(token, reply, &mut self.journal, site)
+            self.transfer.on_stored(token, reply, &mut self.raft_log, site)
         }
     }
 
     /// True if a move need not wait for this member, which has this role in it.
     pub(crate) fn has_done_its_share(&self, role: Role) -> bool {
-        let (raft, member_id) = (&self.journal.raft, self.journal.member_id());
-        let is_caught_up = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
+        let (raft, member_id) = (&self.raft_log.raft, self.raft_log.member_id());
+        let is_caught_up = self.raft_log.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,
             Role::Target => is_caught_up,
@@ -362,13 +372,13 @@ impl GroupMember {
     pub(crate) fn due(&self, settings: &Settings, now: Time) -> Time {
         let service = self.service.as_ref();
         let due = service
-            .map_or(Time::NEVER, |service| service.due(&self.journal, now))
-            .min(self.journal.due())
+            .map_or(Time::NEVER, |service| service.due(&self.raft_log, now))
+            .min(self.raft_log.due())
             .min(self.stale_reader.due(now));
-        if settings.is_discarding || !self.journal.is_member() {
+        if settings.is_discarding || !self.raft_log.is_member() {
             due
         } else {
-            due.min(self.transfer.due(&self.journal))
+            due.min(self.transfer.due(&self.raft_log))
         }
     }
 }

@@ -22,12 +22,12 @@ use crate::consistent::budget::Held;
 use crate::consistent::calls::{Calls, Leader, Request};
 use crate::consistent::group::index_entry::IndexEntry;
 use crate::consistent::group::member::GroupMember;
-use crate::consistent::group::replica_removal::Clearing;
-use crate::consistent::group::status_poll::{Census, holders};
+use crate::consistent::group::replica_removal::ReplicaRemoval;
+use crate::consistent::group::status_poll::{StatusPoll, holders};
 use crate::consistent::leader::service::Service;
 use crate::consistent::placement::{bucket_of, part_of};
-use crate::consistent::raft_log::Journal;
-use crate::consistent::sending::{publish, say};
+use crate::consistent::raft_log::RaftLog;
+use crate::consistent::sending::{publish, send_about_group};
 use crate::consistent::settings::Settings;
 use crate::model::outcome::Answered;
 use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
@@ -37,12 +37,12 @@ use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
 /// How often a group with pending calls is checked, in milliseconds.
-const LOOK_MS: u64 = 50;
+const CHECK_MS: u64 = 50;
 /// How long a founding waits for all replicas, and after how long it is proposed again, in milliseconds.
 const FOUNDING_MS: u64 = 500;
 /// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it
 /// stale.
-const CREATION_MS: u64 = LOOK_MS;
+const CREATION_MS: u64 = CHECK_MS;
 /// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
 const HOPELESS_MS: u64 = 3_000;
 
@@ -50,9 +50,9 @@ const HOPELESS_MS: u64 = 3_000;
 pub(crate) struct BucketGroup {
     pub id: GroupId,
     pub calls: Calls,
-    pub census: Census,
+    pub status_poll: StatusPoll,
     pub member: Option<GroupMember>,
-    clearing: Option<Clearing>,
+    removal: Option<ReplicaRemoval>,
     /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
@@ -72,7 +72,7 @@ pub(crate) struct BucketGroup {
     pub used_at: Time,
     /// It was quiescent after the last event.
     pub was_quiescent: bool,
-    pub look_at: Time,
+    pub check_at: Time,
     /// When the next turn is to end.
     pub due: Time,
 }
@@ -80,7 +80,7 @@ pub(crate) struct BucketGroup {
 impl BucketGroup {
     /// Starts from the log on disk, if there is one.
     pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
-        let member = log.and_then(|log| Journal::open(id, log, site)).map(GroupMember::new);
+        let member = log.and_then(|log| RaftLog::open(id, log, site)).map(GroupMember::new);
         let mut group = Self {
             id,
             calls: Calls::new(if active(Mutant::CallerReused) {
@@ -88,9 +88,9 @@ impl BucketGroup {
             } else {
                 site.random.next_u64()
             }),
-            census: Census::default(),
-            clearing: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
-                .then(|| Clearing::begin(id, site)),
+            status_poll: StatusPoll::default(),
+            removal: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
+                .then(|| ReplicaRemoval::begin(id, site)),
             member,
             proposal: None,
             jobs: Vec::new(),
@@ -102,7 +102,7 @@ impl BucketGroup {
             is_starved: false,
             used_at: site.now.time,
             was_quiescent: false,
-            look_at: site.now.time,
+            check_at: site.now.time,
             due: site.now.time,
         };
         group.follow_ring(site);
@@ -120,12 +120,12 @@ impl BucketGroup {
     /// Becomes a member, or stops being one, as ring and group descriptor say.
     pub(crate) fn follow_ring(&mut self, site: &mut Site) {
         self.resume(site);
-        self.look_at = site.now.time;
+        self.check_at = site.now.time;
         let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
         // Calls to a bucket that is created on first use wait for its creation.
         let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
             self.calls.end_all(site);
-            return self.clear_out(site);
+            return self.remove_replica(site);
         };
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
         if active(Mutant::RepeatRerouted)
@@ -135,61 +135,61 @@ impl BucketGroup {
         }
         let descriptor = site.routing.ring().cluster().descriptor(self.id).cloned();
         if let Some(descriptor) = descriptor {
-            let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());
-            match self.member.take_if(|member| member.journal.era < descriptor.era) {
+            let is_named = |member: &GroupMember| descriptor.voters.contains(&member.raft_log.member_id());
+            match self.member.take_if(|member| member.raft_log.era < descriptor.era) {
                 Some(member) if is_named(&member) => {
-                    let mut journal = member.journal;
-                    journal.found(descriptor.era, descriptor.voters, site);
-                    self.member = Some(GroupMember::new(journal));
+                    let mut raft_log = member.raft_log;
+                    raft_log.found(descriptor.era, descriptor.voters, site);
+                    self.member = Some(GroupMember::new(raft_log));
                 }
-                Some(_) => self.clearing = Some(Clearing::begin(self.id, site)),
+                Some(_) => self.removal = Some(ReplicaRemoval::begin(self.id, site)),
                 None => self.take_member_id(descriptor.era, site),
             }
         }
         let is_empty =
-            |member: &GroupMember| member.journal.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
+            |member: &GroupMember| member.raft_log.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
         if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
-            self.clear_out(site);
+            self.remove_replica(site);
         }
     }
 
     fn take_member_id(&mut self, era: u64, site: &mut Site) {
-        if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
-            self.member = Some(GroupMember::new(Journal::create(self.id, era, site)));
+        if self.member.is_none() && self.removal.is_none() && self.is_to_hold(site) && !site.out_of_service {
+            self.member = Some(GroupMember::new(RaftLog::create(self.id, era, site)));
         }
     }
 
-    fn clear_out(&mut self, site: &mut Site) {
+    fn remove_replica(&mut self, site: &mut Site) {
         if self.member.take().is_some() {
-            self.clearing = Some(Clearing::begin(self.id, site));
+            self.removal = Some(ReplicaRemoval::begin(self.id, site));
         }
     }
 
     /// True if this node has nothing of the bucket on its disk.
-    pub(crate) fn is_clear(&self) -> bool {
-        self.member.is_none() && self.clearing.is_none()
+    pub(crate) fn has_no_replica(&self) -> bool {
+        self.member.is_none() && self.removal.is_none()
     }
 
     /// About how many records this node has yet to get, or to clear out.
     pub(crate) fn records_left(&self) -> u64 {
-        match (&self.member, &self.clearing) {
-            (Some(member), _) => member.transfer.records_left(&member.journal),
-            (None, clearing) => clearing.as_ref().map_or(0, Clearing::records_left),
+        match (&self.member, &self.removal) {
+            (Some(member), _) => member.transfer.records_left(&member.raft_log),
+            (None, removal) => removal.as_ref().map_or(0, ReplicaRemoval::records_left),
         }
     }
 
     /// The leader, if this node knows one and can reach it.
     pub(crate) fn leader(&self, site: &Site) -> Option<Leader> {
-        let journal = self.member.as_ref().map(|member| &member.journal);
-        let known = journal.map_or((0, 0), |journal| (journal.era, journal.raft.term()));
-        let followed = journal
-            .and_then(|journal| journal.raft.leader())
+        let raft_log = self.member.as_ref().map(|member| &member.raft_log);
+        let known = raft_log.map_or((0, 0), |raft_log| (raft_log.era, raft_log.raft.term()));
+        let followed = raft_log
+            .and_then(|raft_log| raft_log.raft.leader())
             .map(|member_id| (known.0, known.1, member_id.node));
         // A voter hears its leader itself.
-        let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.member_id()));
+        let is_voter = || raft_log.is_some_and(|raft_log| raft_log.raft.voters().contains(&raft_log.member_id()));
         let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Replica;
         let told = self
-            .census
+            .status_poll
             .leader(site.id)
             .filter(|told| Some(*told) > followed)
             .filter(is_news);
@@ -203,7 +203,7 @@ impl BucketGroup {
     fn serves_stale_reads(&self, now: Time) -> bool {
         self.member
             .as_ref()
-            .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
+            .is_some_and(|member| member.stale_reader.serves(&member.raft_log, now))
     }
 
     pub(crate) fn call(&mut self, request: Request, site: &mut Site) {
@@ -212,62 +212,62 @@ impl BucketGroup {
     }
 
     /// Does what follows from the last event.
-    pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+    pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         let now = site.now.time;
         self.resume_if_used(site);
         if site.out_of_service {
             // The member could not make its promises durable. To the others it is down until it is restarted.
-            (self.member, self.clearing) = (None, None);
+            (self.member, self.removal) = (None, None);
         }
         match &mut self.member {
             Some(GroupMember {
-                stale_reader, journal, ..
+                stale_reader, raft_log, ..
             }) => {
-                stale_reader.run(&mut self.calls, journal, &settings.languages, self.majority.n, site);
+                stale_reader.run(&mut self.calls, raft_log, &settings.languages, self.majority.n, site);
             }
             None => self.calls.send_local_to_leader(),
         }
         let leader = self.leader(site);
         if let Some(member) = &mut self.member {
-            member.go_on(settings, storage, site);
+            member.advance(settings, storage, site);
         }
         self.send_answers(site);
-        self.look_if_resumed(now);
+        self.check_if_resumed(now);
         if leader.is_some() {
             self.leaderless_since = Time::NEVER;
         } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
-            (self.leaderless_since, self.look_at) = (now, now);
+            (self.leaderless_since, self.check_at) = (now, now);
         }
         if self.calls.len() > 0 {
-            self.look_at = self.look_at.min(now.plus_ms(LOOK_MS));
+            self.check_at = self.check_at.min(now.plus_ms(CHECK_MS));
         }
         let can_send = leader.filter(|leader| leader.2 != site.id || self.service().is_some());
         self.due = match &self.member {
-            _ if can_send.is_some_and(|leader| self.calls.has_asks(leader)) => now,
-            Some(member) => member.due(settings, now).min(self.look_at),
-            None => self.look_at,
+            _ if can_send.is_some_and(|leader| self.calls.has_unsent(leader)) => now,
+            Some(member) => member.due(settings, now).min(self.check_at),
+            None => self.check_at,
         };
     }
 
     /// Gives the calls of the turn to the leader. Jobs that run together share their misses of the processor's cache.
     pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
-        if site.now.time >= self.look_at {
-            self.look(site);
+        if site.now.time >= self.check_at {
+            self.check(site);
         }
         let leader = self.leader(site);
         if let Some(leader) = leader.filter(|leader| leader.2 != site.id) {
-            self.send_asks(leader, site);
+            self.send_calls(leader, site);
         }
         if let Some(GroupMember {
             service: Some(service),
-            journal,
+            raft_log,
             ..
         }) = &mut self.member
         {
             service.renew_steps();
             if let Some(leader) = leader.filter(|leader| leader.2 == site.id) {
-                let take = |ask| service.take(site.id, ask, &journal.share, site);
-                self.calls.take_asks(leader, site.now.time, take);
+                let take = |request| service.take(site.id, request, &raft_log.share, site);
+                self.calls.take_unsent(leader, site.now.time, take);
             }
         }
     }
@@ -276,45 +276,45 @@ impl BucketGroup {
     pub(crate) fn end_turn(&mut self, site: &mut Site) {
         if let Some(member) = &mut self.member {
             // First, so that the commit which the next entry's head announces is left for the next tick.
-            member.journal.apply_announced(site);
+            member.raft_log.apply_announced(site);
             if let Some(service) = &mut member.service {
-                service.end_turn(&mut member.journal, site);
+                service.end_turn(&mut member.raft_log, site);
             }
-            member.journal.go_on(site);
+            member.raft_log.advance(site);
             member.stale_reader.end_turn();
         }
     }
 
-    fn send_asks(&mut self, leader: Leader, site: &mut Site) {
-        let (mut asks, mut bytes) = (Vec::new(), 0);
-        self.calls.take_asks(leader, site.now.time, |ask| {
-            bytes += ask.job.as_bytes().len() as u64;
-            asks.push(ask);
+    fn send_calls(&mut self, leader: Leader, site: &mut Site) {
+        let (mut requests, mut bytes) = (Vec::new(), 0);
+        self.calls.take_unsent(leader, site.now.time, |request| {
+            bytes += request.job.as_bytes().len() as u64;
+            requests.push(request);
             if bytes >= RAFT_APPEND_BYTES_MAX {
-                say(
+                send_about_group(
                     &[leader.2],
                     self.id,
-                    GroupMessage::Calls(std::mem::take(&mut asks)),
+                    GroupMessage::Calls(std::mem::take(&mut requests)),
                     site,
                 );
                 bytes = 0;
             }
         });
-        if !asks.is_empty() {
-            say(&[leader.2], self.id, GroupMessage::Calls(asks), site);
+        if !requests.is_empty() {
+            send_about_group(&[leader.2], self.id, GroupMessage::Calls(requests), site);
         }
     }
 
     fn send_answers(&mut self, site: &mut Site) {
         let Some(GroupMember {
             service: Some(service),
-            journal,
+            raft_log,
             ..
         }) = &mut self.member
         else {
             return;
         };
-        while let Some(round) = service.take_round(journal) {
+        while let Some(round) = service.take_round(raft_log) {
             self.jobs.extend(round.jobs);
             for (channel, message) in round.published {
                 publish(channel.clone(), message.clone(), site);
@@ -326,7 +326,7 @@ impl BucketGroup {
             }
             let own = by_node.remove(&site.id).unwrap_or_default();
             for (node, answers) in by_node {
-                say(&[node], self.id, GroupMessage::Answers(answers), site);
+                send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
             }
             // Last, so that the other nodes write to their clients meanwhile.
             for (call, answer) in own {
@@ -335,8 +335,8 @@ impl BucketGroup {
         }
     }
 
-    fn look(&mut self, site: &mut Site) {
-        if self.look_quiescently(site) {
+    fn check(&mut self, site: &mut Site) {
+        if self.check_quiescently(site) {
             return;
         }
         let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
@@ -349,7 +349,7 @@ impl BucketGroup {
         if self.serves_stale_reads(now) {
             self.calls.take_back_stale();
         }
-        let is_late = self.calls.look(
+        let is_late = self.calls.check(
             Answered {
                 answered,
                 ..self.majority
@@ -359,28 +359,28 @@ impl BucketGroup {
         );
         let is_leaving = self.member.is_some() && !self.is_to_hold(site);
         if is_late || is_leaving || needs_leader {
-            self.ask_around(site);
+            self.poll_statuses(site);
         }
-        if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_member()) {
-            member.look(site);
+        if let Some(member) = self.member.as_mut().filter(|member| member.raft_log.is_member()) {
+            member.check(site);
         }
-        self.look_at = if self.is_clear() {
+        self.check_at = if self.has_no_replica() {
             Time::NEVER
         } else {
             now.next_multiple_of_ms(HEARTBEAT_MS)
         };
-        self.go_on_clearing(site);
+        self.advance_removal(site);
     }
 
-    fn go_on_clearing(&mut self, site: &mut Site) {
-        let is_urgent = self.clearing.is_some() && self.is_clearing_urgent(site);
-        if let Some(clearing) = &mut self.clearing {
-            self.look_at = self.look_at.min(clearing.go_on(is_urgent, site));
+    fn advance_removal(&mut self, site: &mut Site) {
+        let is_urgent = self.removal.is_some() && self.is_removal_urgent(site);
+        if let Some(removal) = &mut self.removal {
+            self.check_at = self.check_at.min(removal.advance(is_urgent, site));
         }
     }
 
     /// True if space is short, or the group may need this node, which can't be a member again before it is clear.
-    fn is_clearing_urgent(&self, site: &Site) -> bool {
+    fn is_removal_urgent(&self, site: &Site) -> bool {
         let mut replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
         site.health.space != DiskSpace::Enough
             || self.is_to_hold(site)
@@ -395,11 +395,11 @@ impl BucketGroup {
     }
 
     /// Requests the status of every node that may have a log.
-    pub(crate) fn ask_around(&mut self, site: &mut Site) {
+    pub(crate) fn poll_statuses(&mut self, site: &mut Site) {
         let Some(part) = part_of(self.id, site) else { return };
         let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
         nodes.retain(|node| site.peers.is_up(*node));
-        say(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
+        send_about_group(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
         let own = self.status(site.id, is_needed, site);
         self.on_status(site.id, own, site);
     }
@@ -419,14 +419,14 @@ impl BucketGroup {
             member.on_status(&status, site);
             let epoch = part_of(self.id, site).map_or(0, |part| part.epoch);
             if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
-                self.clear_out(site);
+                self.remove_replica(site);
             }
         }
-        self.census.note(from, status, now);
+        self.status_poll.note(from, status, now);
         let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
             let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
-            self.proposal = self.census.founding(self.id, is_late, site);
+            self.proposal = self.status_poll.founding(self.id, is_late, site);
             if self.proposal.is_some() {
                 self.propose_at = now.plus_ms(FOUNDING_MS);
             }
@@ -436,15 +436,16 @@ impl BucketGroup {
     pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
         match (message, &mut self.member) {
             (
-                GroupMessage::Calls(asks),
+                GroupMessage::Calls(requests),
                 Some(GroupMember {
                     service: Some(service),
-                    journal,
+                    raft_log,
                     ..
                 }),
             ) => {
-                asks.into_iter()
-                    .for_each(|ask| service.take(from, ask, &journal.share, site));
+                requests
+                    .into_iter()
+                    .for_each(|request| service.take(from, request, &raft_log.share, site));
             }
             (
                 GroupMessage::Cancel(call),
@@ -459,7 +460,7 @@ impl BucketGroup {
             }
             (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
                 let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
-                say(&[from], self.id, GroupMessage::Status(status), site);
+                send_about_group(&[from], self.id, GroupMessage::Status(status), site);
             }
             (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
                 self.on_status(from, status, site)
@@ -467,18 +468,20 @@ impl BucketGroup {
             (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
             (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
             (GroupMessage::Pull(pull), Some(member)) => {
-                member.transfer.on_pull(from, pull, Bytes::new(), &member.journal, site)
+                member
+                    .transfer
+                    .on_pull(from, pull, Bytes::new(), &member.raft_log, site)
             }
             (GroupMessage::Compare(pull, digests), Some(member)) => {
-                member.transfer.on_pull(from, pull, digests, &member.journal, site)
+                member.transfer.on_pull(from, pull, digests, &member.raft_log, site)
             }
             (GroupMessage::Pulled(nonce, page), Some(member)) => {
-                member.transfer.on_pulled(nonce, page, &[], &mut member.journal, site)
+                member.transfer.on_pulled(nonce, page, &[], &mut member.raft_log, site)
             }
             (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
                 member
                     .transfer
-                    .on_pulled(nonce, Some(page), &bits, &mut member.journal, site)
+                    .on_pulled(nonce, Some(page), &bits, &mut member.raft_log, site)
             }
             (
                 GroupMessage::Cancel(_)
@@ -496,14 +499,16 @@ impl BucketGroup {
     /// Transfers leadership to `node` for balance.
     pub(crate) fn pass_to(&mut self, node: NodeId, site: &mut Site) {
         if let Some(member) = &mut self.member {
-            member.handover.pass_to(node, &mut member.journal, site);
+            member.leadership_transfer.pass_to(node, &mut member.raft_log, site);
         }
     }
 
     /// The client of a blocking request has gone.
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         match (self.calls.abandon(request, site), self.service()) {
-            (Some((node, call)), _) if node != site.id => say(&[node], self.id, GroupMessage::Cancel(call), site),
+            (Some((node, call)), _) if node != site.id => {
+                send_about_group(&[node], self.id, GroupMessage::Cancel(call), site)
+            }
             (Some((_, call)), Some(service)) => service.cancel(call),
             (Some(_) | None, _) => {}
         }
@@ -513,9 +518,9 @@ impl BucketGroup {
     pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
         self.resume(site);
         self.calls.on_broken(node);
-        self.census.forget(node);
+        self.status_poll.forget(node);
         if let Some(member) = &mut self.member {
-            member.journal.raft.on_broken(site.now.time, node);
+            member.raft_log.raft.on_broken(site.now.time, node);
         }
         if let Some(service) = self.service() {
             service.queue.drop_calls_of(|from| from == node);
@@ -530,15 +535,15 @@ impl BucketGroup {
         if let Some(member) = &mut self.member {
             return member.on_stored(token, reply, site);
         }
-        let Some(clearing) = self.clearing.as_mut().filter(|clearing| clearing.token == Some(token)) else {
+        let Some(removal) = self.removal.as_mut().filter(|removal| removal.token == Some(token)) else {
             return Some(reply);
         };
         let is_done = reply == StoreReply::Done;
-        if clearing.on_stored(reply, site) {
-            self.clearing = None;
+        if removal.on_stored(reply, site) {
+            self.removal = None;
             self.follow_ring(site);
         } else if is_done {
-            self.go_on_clearing(site);
+            self.advance_removal(site);
         }
         None
     }

@@ -9,7 +9,7 @@ use crate::base::time::Time;
 use crate::cluster::role::Role;
 use crate::consistent::group::BucketGroup;
 use crate::consistent::raft_log::QUIESCENT_NOTE_TIME_MS;
-use crate::consistent::sending::say;
+use crate::consistent::sending::send_about_group;
 use crate::protocol::consistent::GroupMessage;
 use crate::raft::{HEARTBEAT_MS, Position};
 use crate::site::Site;
@@ -23,14 +23,14 @@ const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
 
 impl BucketGroup {
     fn is_quiescent(&self) -> bool {
-        (self.member.as_ref()).is_some_and(|member| member.journal.raft.is_quiescent())
+        (self.member.as_ref()).is_some_and(|member| member.raft_log.raft.is_quiescent())
     }
 
     /// Keeps the group awake for a while, so that it acts on whatever has happened.
     pub(crate) fn resume(&mut self, site: &mut Site) {
         self.used_at = site.now.time;
         if let Some(member) = &mut self.member {
-            member.journal.resume(site);
+            member.raft_log.resume(site);
         }
     }
 
@@ -44,9 +44,9 @@ impl BucketGroup {
     }
 
     /// To be called after that work: a group that has resumed is looked at with each heartbeat again.
-    pub(crate) fn look_if_resumed(&mut self, now: Time) {
+    pub(crate) fn check_if_resumed(&mut self, now: Time) {
         if self.was_quiescent && !self.is_quiescent() {
-            (self.was_quiescent, self.look_at) = (false, self.look_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
+            (self.was_quiescent, self.check_at) = (false, self.check_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
         }
     }
 
@@ -54,28 +54,28 @@ impl BucketGroup {
         let (now, Some(member)) = (site.now.time, &self.member) else {
             return false;
         };
-        let (journal, cluster) = (&member.journal, site.routing.ring().cluster());
+        let (raft_log, cluster) = (&member.raft_log, site.routing.ring().cluster());
         now >= self.used_at.plus_ms(IDLE_MS)
-            && journal.raft.is_at_rest()
-            && journal.stored() == journal.raft.committed()
+            && raft_log.raft.is_at_rest()
+            && raft_log.stored() == raft_log.raft.committed()
             && cluster.slot_group(self.id).is_some_and(|group| group.is_serving)
             && self.role(site) == Role::Replica
-            && (journal.raft.voters().iter()).all(|voter| site.is_reachable(voter.node))
+            && (raft_log.raft.voters().iter()).all(|voter| site.is_reachable(voter.node))
     }
 
     fn quiesce(&mut self, now: Time) {
         if let Some(member) = &mut self.member {
-            member.journal.raft.quiesce(now.plus_ms(QUIESCENT_MS_MAX));
-            (self.was_quiescent, self.look_at) = (true, Time::NEVER);
+            member.raft_log.raft.quiesce(now.plus_ms(QUIESCENT_MS_MAX));
+            (self.was_quiescent, self.check_at) = (true, Time::NEVER);
         }
     }
 
     /// Takes the place of a look while the group is quiescent, or if it becomes so now; false otherwise.
-    pub(crate) fn look_quiescently(&mut self, site: &mut Site) -> bool {
+    pub(crate) fn check_quiescently(&mut self, site: &mut Site) -> bool {
         if !self.is_quiescent() && !self.quiesce_as_leader(site) {
             return false;
         }
-        self.look_at = self.service().map_or(Time::NEVER, |service| {
+        self.check_at = self.service().map_or(Time::NEVER, |service| {
             service.is_sweep_due = true;
             site.now.time.next_multiple_of_ms(SWEEP_MS)
         });
@@ -84,19 +84,20 @@ impl BucketGroup {
 
     fn quiesce_as_leader(&mut self, site: &mut Site) -> bool {
         let Some(member) = &self.member else { return false };
-        let (journal, now) = (&member.journal, site.now.time);
+        let (raft_log, now) = (&member.raft_log, site.now.time);
         let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
         // Members report their fitness with their answers to heartbeats.
-        let has_heard_all = now >= journal.resumed_at.plus_ms(2 * HEARTBEAT_MS) && !member.handover.is_in_doubt();
-        if !(has_no_locks && has_heard_all && journal.is_fit && self.may_quiesce(site)) {
+        let has_heard_all =
+            now >= raft_log.resumed_at.plus_ms(2 * HEARTBEAT_MS) && !member.leadership_transfer.is_in_doubt();
+        if !(has_no_locks && has_heard_all && raft_log.is_fit && self.may_quiesce(site)) {
             return false;
         }
-        let others = journal.raft.voters().iter().map(|voter| voter.node);
+        let others = raft_log.raft.voters().iter().map(|voter| voter.node);
         let others = Vec::from_iter(others.filter(|node| *node != site.id));
-        say(
+        send_about_group(
             &others,
             self.id,
-            GroupMessage::Quiesce(journal.era, journal.raft.last()),
+            GroupMessage::Quiesce(raft_log.era, raft_log.raft.last()),
             site,
         );
         self.quiesce(now);
@@ -107,12 +108,12 @@ impl BucketGroup {
     pub(crate) fn on_quiesce(&mut self, from: NodeId, era: u64, last: Position, site: &mut Site) {
         let may_quiesce = self.may_quiesce(site);
         let Some(member) = &mut self.member else { return };
-        let journal = &mut member.journal;
-        let is_of_leader = journal.raft.leader().is_some_and(|leader| leader.node == from);
-        if may_quiesce && is_of_leader && (journal.era, journal.raft.last()) == (era, last) {
+        let raft_log = &mut member.raft_log;
+        let is_of_leader = raft_log.raft.leader().is_some_and(|leader| leader.node == from);
+        if may_quiesce && is_of_leader && (raft_log.era, raft_log.raft.last()) == (era, last) {
             self.quiesce(site.now.time);
-        } else if journal.is_member() {
-            journal.act(site, |raft, _, out| raft.acknowledge(out));
+        } else if raft_log.is_member() {
+            raft_log.act(site, |raft, _, out| raft.acknowledge(out));
         }
     }
 }

@@ -16,10 +16,10 @@ use crate::site::Site;
 use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
 
 /// The log's head during the removal.
-pub(crate) const CLEARING: &[u8] = &[0];
+pub(crate) const REMOVAL_HEAD: &[u8] = &[0];
 
 #[derive(Debug)]
-pub(crate) struct Clearing {
+pub(crate) struct ReplicaRemoval {
     group: GroupId,
     /// The pending store request; `None` after it has failed.
     pub token: Option<Token>,
@@ -32,11 +32,11 @@ pub(crate) struct Clearing {
     progress: Progress,
 }
 
-impl Clearing {
+impl ReplicaRemoval {
     pub(crate) fn begin(group: GroupId, site: &mut Site) -> Self {
         Self {
             group,
-            token: Some(drop_log(group, CLEARING, site)),
+            token: Some(drop_log(group, REMOVAL_HEAD, site)),
             next: Some(records::bounds(bucket_of(group)).0),
             is_ending: false,
             page_began_at: site.now.time,
@@ -51,7 +51,7 @@ impl Clearing {
     }
 
     /// Takes the next step, unless one is under way. If it rests instead, returns until when.
-    pub(crate) fn go_on(&mut self, is_urgent: bool, site: &mut Site) -> Time {
+    pub(crate) fn advance(&mut self, is_urgent: bool, site: &mut Site) -> Time {
         if self.token.is_some() {
             return Time::NEVER;
         } else if site.now.time < self.due && !is_urgent {

@@ -42,7 +42,7 @@ pub enum NoRescue {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Census {
+pub(crate) struct StatusPoll {
     heard: BTreeMap<NodeId, (Status, Time)>,
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn holders(part: &Part, site: &Site) -> Replicas {
     nodes
 }
 
-impl Census {
+impl StatusPoll {
     pub(crate) fn note(&mut self, node: NodeId, status: Status, now: Time) {
         self.heard.insert(node, (status, now));
     }
@@ -90,7 +90,7 @@ impl Census {
     }
 
     /// True if a node has just reported that it leads but lacks records, and so cannot serve.
-    pub(crate) fn leads_in_vain(&self, node: NodeId, now: Time) -> bool {
+    pub(crate) fn leads_without_records(&self, node: NodeId, now: Time) -> bool {
         self.fresh(node, now)
             .is_some_and(|status| status.is_leading && status.start.is_none())
     }

@@ -4,7 +4,7 @@
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::site::Site;
 
 /// A shortage counts once it has lasted this many milliseconds: time for a leader to hand over to a member with room,
@@ -13,16 +13,16 @@ const LASTING_MS: u64 = 2_000;
 
 /// What a leader knows of its group's disks.
 #[derive(Debug, Default)]
-pub(crate) struct Shortage {
+pub(crate) struct DiskShortage {
     /// Since when its own disk is full, and so many others that no majority has room.
     since: Option<Time>,
 }
 
-impl Shortage {
+impl DiskShortage {
     /// Runs a few times a second. A voter that is out of reach may have room, and one that is fit to lead has.
-    pub(crate) fn look(&mut self, journal: &Journal, is_fit: impl Fn(NodeId) -> bool, site: &Site) {
+    pub(crate) fn check(&mut self, raft_log: &RaftLog, is_fit: impl Fn(NodeId) -> bool, site: &Site) {
         let is_full = |node: NodeId| site.has_full_disk(node) && site.is_reachable(node) && !is_fit(node);
-        let voters = journal.raft.voters();
+        let voters = raft_log.raft.voters();
         let with_room = voters.iter().filter(|voter| !is_full(voter.node)).count();
         let is_short = is_full(site.id) && with_room <= voters.len() / 2;
         self.since = is_short.then(|| self.since.unwrap_or(site.now.time));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::model::storage::DiskSpace;
 use crate::raft::{MemberId, Timing};
 use crate::site::Site;
@@ -14,7 +14,7 @@ use crate::site::Site;
 /// start.
 const STEADY_MS: u64 = 10_000;
 /// A failed transfer blocks writes for a while, so it is not retried for this many milliseconds.
-const AGAIN_MS: u64 = 60_000;
+const RETRY_MS: u64 = 60_000;
 /// A disk that takes this many milliseconds for an entry is nearly slow itself. Such nodes would pass leadership back
 /// and forth.
 const NEARLY_SLOW_MS: u64 = 250;
@@ -46,22 +46,22 @@ impl LeadershipTransfer {
     }
 
     /// To be called after each event.
-    pub(crate) fn observe(&mut self, journal: &Journal, now: Time) {
-        self.timing.observe(&journal.raft, now);
+    pub(crate) fn observe(&mut self, raft_log: &RaftLog, now: Time) {
+        self.timing.observe(&raft_log.raft, now);
     }
 
     /// Runs a few times a second. A leader that is unfit, or much slower than another member, hands over.
-    pub(crate) fn look(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn check(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.fit.retain(|node, _| site.peers.is_up(*node));
-        if !journal.is_leading() {
+        if !raft_log.is_leading() {
             return;
         }
         let is_merely_slow = !self.is_leaving && site.health.slow && site.health.space == DiskSpace::Enough;
         let is_better = |member_id: &MemberId| {
             let is_no_help = is_merely_slow && self.timing.disk_ms(*member_id) >= Some(NEARLY_SLOW_MS);
-            (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*member_id)
+            (!raft_log.is_fit && !is_no_help) || self.timing.is_much_faster(*member_id)
         };
-        let successors = journal.raft.successors(site.now.time);
+        let successors = raft_log.raft.successors(site.now.time);
         let mut successors: Vec<MemberId> = successors
             .filter(|member_id| self.fit.contains_key(&member_id.node) && is_better(member_id))
             .collect();
@@ -70,10 +70,10 @@ impl LeadershipTransfer {
         }
         if !successors.is_empty() {
             // The groups of a node don't all go to the same one.
-            let successor = successors[journal.group.0 as usize % successors.len()];
-            journal.act(site, |raft, now, out| raft.hand_over(now, successor, out));
+            let successor = successors[raft_log.group.0 as usize % successors.len()];
+            raft_log.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         } else if self.timing.is_in_doubt() {
-            journal.note_time(site);
+            raft_log.note_time(site);
         }
     }
 
@@ -83,18 +83,18 @@ impl LeadershipTransfer {
     }
 
     /// The member id of a node that could take over now without harm.
-    pub(crate) fn steady_successor(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
+    pub(crate) fn steady_successor(&self, node: NodeId, raft_log: &RaftLog, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
-        let has_failed = self.passed.0 == journal.raft.term() && now < self.passed.1;
-        let successor = journal.raft.successors(now).find(|member_id| member_id.node == node)?;
+        let has_failed = self.passed.0 == raft_log.raft.term() && now < self.passed.1;
+        let successor = raft_log.raft.successors(now).find(|member_id| member_id.node == node)?;
         (is_steady && !has_failed && self.timing.keeps_pace(successor)).then_some(successor)
     }
 
     /// Transfers leadership to `node` for balance.
-    pub(crate) fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
-        if let Some(successor) = self.steady_successor(node, journal, site.now.time) {
-            self.passed = (journal.raft.term(), site.now.time.plus_ms(AGAIN_MS));
-            journal.act(site, |raft, now, out| raft.hand_over(now, successor, out));
+    pub(crate) fn pass_to(&mut self, node: NodeId, raft_log: &mut RaftLog, site: &mut Site) {
+        if let Some(successor) = self.steady_successor(node, raft_log, site.now.time) {
+            self.passed = (raft_log.raft.term(), site.now.time.plus_ms(RETRY_MS));
+            raft_log.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         }
     }
 }

@@ -33,7 +33,7 @@ type Rank = (i64, u64);
 
 /// A call at the leader.
 #[derive(Debug)]
-pub(crate) struct Task {
+pub(crate) struct QueuedCall {
     pub from: NodeId,
     pub call: CallId,
     pub job: Job,
@@ -49,7 +49,7 @@ pub(crate) struct Task {
     since_wall_ms: u64,
 }
 
-impl Task {
+impl QueuedCall {
     pub(crate) fn asker(&self) -> Asker {
         Asker {
             node: self.from.0,
@@ -65,10 +65,10 @@ pub(crate) struct Queue {
     /// All calls from their arrival to their answer. A repeat of one of them is ignored.
     open: FastMap<CallId, Rank>,
     arrivals: u64,
-    ready: VecDeque<Task>,
+    ready: VecDeque<QueuedCall>,
     ready_bytes: usize,
     /// Each with its signals, and the end of its wait.
-    waiters: BTreeMap<Rank, (Task, Vec<Bytes>, Time)>,
+    waiters: BTreeMap<Rank, (QueuedCall, Vec<Bytes>, Time)>,
     waiting_bytes: usize,
     by_signal: BTreeSet<(Bytes, Rank)>,
     by_end: BTreeSet<(Time, Rank)>,
@@ -81,65 +81,69 @@ pub(crate) struct Queue {
 impl Queue {
     /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in
     /// its memory anyway.
-    pub(crate) fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
-        if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
+        if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&request.call) {
             return;
         }
         self.arrivals += 1;
-        let since = (now.0 as i64).saturating_sub_unsigned(ask.waited_ms.saturating_mul(1_000));
-        let task = Task {
+        let since = (now.0 as i64).saturating_sub_unsigned(request.waited_ms.saturating_mul(1_000));
+        let queued = QueuedCall {
             from,
-            call: ask.call,
-            ready_bytes: if is_own { 0 } else { weight(&ask.job, &[]) },
-            job: ask.job,
-            wait_ends: now.plus_ms(u64::from(ask.wait_ms).min(WAIT_MS_MAX)),
-            deadline: now.plus_ms(ask.left_ms.into()),
+            call: request.call,
+            ready_bytes: if is_own { 0 } else { weight(&request.job, &[]) },
+            job: request.job,
+            wait_ends: now.plus_ms(u64::from(request.wait_ms).min(WAIT_MS_MAX)),
+            deadline: now.plus_ms(request.left_ms.into()),
             rank: (since, self.arrivals),
             is_woken: false,
-            since_wall_ms: site.agreed_wall().0.saturating_sub(ask.waited_ms),
-            blocking: if ask.wait_ms > 0 { Blocking::Yes } else { Blocking::No },
+            since_wall_ms: site.agreed_wall().0.saturating_sub(request.waited_ms),
+            blocking: if request.wait_ms > 0 {
+                Blocking::Yes
+            } else {
+                Blocking::No
+            },
         };
-        self.open.insert(task.call, task.rank);
-        self.ready_bytes += task.ready_bytes;
-        self.ready.push_back(task);
+        self.open.insert(queued.call, queued.rank);
+        self.ready_bytes += queued.ready_bytes;
+        self.ready.push_back(queued);
     }
 
     /// The task that runs next.
-    pub(crate) fn pop(&mut self, now: Time) -> Option<Task> {
+    pub(crate) fn pop(&mut self, now: Time) -> Option<QueuedCall> {
         while let Some((_, signal)) = self.postponed.pop_front_if(|first| first.0 <= now) {
             self.signal(vec![signal]);
         }
         loop {
-            let task = self.pop_woken().or_else(|| self.pop_ended(now)).or_else(|| {
-                let task = self.ready.pop_front()?;
-                self.ready_bytes -= task.ready_bytes;
-                Some(task)
+            let queued = self.pop_woken().or_else(|| self.pop_ended(now)).or_else(|| {
+                let queued = self.ready.pop_front()?;
+                self.ready_bytes -= queued.ready_bytes;
+                Some(queued)
             })?;
-            if self.is_wanted(&task, now) {
-                return Some(task);
+            if self.is_wanted(&queued, now) {
+                return Some(queued);
             }
         }
     }
 
     /// Like `pop`, but only if that task is read-only. Used while writes are held back.
-    pub(crate) fn pop_read(&mut self, now: Time) -> Option<Task> {
+    pub(crate) fn pop_read(&mut self, now: Time) -> Option<QueuedCall> {
         while self.first_woken().is_none() {
-            let task = self.ready.pop_front_if(|task| !task.job.may_write())?;
-            self.ready_bytes -= task.ready_bytes;
-            if self.is_wanted(&task, now) {
-                return Some(task);
+            let queued = self.ready.pop_front_if(|queued| !queued.job.may_write())?;
+            self.ready_bytes -= queued.ready_bytes;
+            if self.is_wanted(&queued, now) {
+                return Some(queued);
             }
         }
         None
     }
 
     /// False if nobody waits for the task any more. It is closed then.
-    fn is_wanted(&mut self, task: &Task, now: Time) -> bool {
-        if self.is_open(task) && now > task.deadline {
-            self.close(task.call);
+    fn is_wanted(&mut self, queued: &QueuedCall, now: Time) -> bool {
+        if self.is_open(queued) && now > queued.deadline {
+            self.close(queued.call);
         }
-        self.is_open(task)
+        self.is_open(queued)
     }
 
     /// True if a call has no answer yet.
@@ -154,15 +158,15 @@ impl Queue {
 
     /// Frees the tasks that nobody waits for any more.
     pub(crate) fn drop_late(&mut self, now: Time) {
-        self.ready.retain(|task| {
-            let is_open = self.open.get(&task.call) == Some(&task.rank);
-            if is_open && now <= task.deadline {
+        self.ready.retain(|queued| {
+            let is_open = self.open.get(&queued.call) == Some(&queued.rank);
+            if is_open && now <= queued.deadline {
                 return true;
             }
             if is_open {
-                self.open.remove(&task.call);
+                self.open.remove(&queued.call);
             }
-            self.ready_bytes -= task.ready_bytes;
+            self.ready_bytes -= queued.ready_bytes;
             false
         });
     }
@@ -179,48 +183,51 @@ impl Queue {
         None
     }
 
-    fn pop_woken(&mut self) -> Option<Task> {
+    fn pop_woken(&mut self) -> Option<QueuedCall> {
         let rank = self.first_woken()?;
         self.signals.front_mut()?.1 = (rank.0, rank.1 + 1);
-        self.end_wait(rank).map(|task| Task { is_woken: true, ..task })
+        self.end_wait(rank).map(|queued| QueuedCall {
+            is_woken: true,
+            ..queued
+        })
     }
 
-    fn pop_ended(&mut self, now: Time) -> Option<Task> {
+    fn pop_ended(&mut self, now: Time) -> Option<QueuedCall> {
         let &(_, rank) = self.by_end.first().filter(|first| first.0 <= now)?;
         self.end_wait(rank)
     }
 
     /// False once the task's call has been cancelled or closed.
-    pub(crate) fn is_open(&self, task: &Task) -> bool {
-        self.open.get(&task.call) == Some(&task.rank)
+    pub(crate) fn is_open(&self, queued: &QueuedCall) -> bool {
+        self.open.get(&queued.call) == Some(&queued.rank)
     }
 
     /// A task has found nothing, and waits for one of these signals.
-    pub(crate) fn wait(&mut self, mut task: Task, signals: Vec<Bytes>, share: &Share) {
-        if std::mem::take(&mut task.is_woken) {
+    pub(crate) fn wait(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, share: &Share) {
+        if std::mem::take(&mut queued.is_woken) {
             // The key is empty again.
             self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
         }
-        task.blocking = Blocking::AfterWait;
-        let until = task.wait_ends;
-        self.park(task, signals, until, share);
+        queued.blocking = Blocking::AfterWait;
+        let until = queued.wait_ends;
+        self.park(queued, signals, until, share);
     }
 
     /// A task has met a lock. It waits for this signal for as long as its caller does.
-    pub(crate) fn block(&mut self, mut task: Task, signal: Bytes, share: &Share) {
-        task.is_woken = false;
-        if task.blocking == Blocking::AfterWait {
-            task.blocking = Blocking::Yes;
+    pub(crate) fn block(&mut self, mut queued: QueuedCall, signal: Bytes, share: &Share) {
+        queued.is_woken = false;
+        if queued.blocking == Blocking::AfterWait {
+            queued.blocking = Blocking::Yes;
         }
-        let until = task.deadline.plus_ms(1);
-        self.park(task, vec![signal], until, share);
+        let until = queued.deadline.plus_ms(1);
+        self.park(queued, vec![signal], until, share);
     }
 
-    fn park(&mut self, task: Task, signals: Vec<Bytes>, until: Time, share: &Share) {
-        if !self.is_open(&task) {
+    fn park(&mut self, queued: QueuedCall, signals: Vec<Bytes>, until: Time, share: &Share) {
+        if !self.is_open(&queued) {
             return;
         }
-        let bytes = weight(&task.job, &signals);
+        let bytes = weight(&queued.job, &signals);
         let bytes_max = if bytes > USUAL_WAITER_BYTES_MAX {
             share.budget.jobs / 2
         } else {
@@ -228,34 +235,34 @@ impl Queue {
         };
         if share.others.waiters + (self.waiting_bytes + bytes) as u64 > bytes_max {
             // It looks for an element each time its caller resends it.
-            return self.close(task.call);
+            return self.close(queued.call);
         }
         self.waiting_bytes += bytes;
         self.by_signal
-            .extend(signals.iter().map(|signal| (signal.clone(), task.rank)));
-        self.by_end.insert((until, task.rank));
-        self.waiters.insert(task.rank, (task, signals, until));
+            .extend(signals.iter().map(|signal| (signal.clone(), queued.rank)));
+        self.by_end.insert((until, queued.rank));
+        self.waiters.insert(queued.rank, (queued, signals, until));
     }
 
     /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
     /// all retry for it.
-    pub(crate) fn on_no_room(&mut self, task: &Task, now: Time) {
+    pub(crate) fn on_no_room(&mut self, queued: &QueuedCall, now: Time) {
         if let Some((signal, _)) = self
             .signals
-            .pop_front_if(|(signal, _)| task.is_woken && Kind::is_taken_once(signal))
+            .pop_front_if(|(signal, _)| queued.is_woken && Kind::is_taken_once(signal))
         {
             self.postponed.push_back((now.plus_ms(FETCH_MS), signal));
         }
     }
 
-    fn end_wait(&mut self, rank: Rank) -> Option<Task> {
-        let (task, signals, until) = self.waiters.remove(&rank)?;
-        self.waiting_bytes -= weight(&task.job, &signals);
+    fn end_wait(&mut self, rank: Rank) -> Option<QueuedCall> {
+        let (queued, signals, until) = self.waiters.remove(&rank)?;
+        self.waiting_bytes -= weight(&queued.job, &signals);
         self.by_end.remove(&(until, rank));
         for signal in signals {
             self.by_signal.remove(&(signal, rank));
         }
-        Some(task)
+        Some(queued)
     }
 
     /// A job has added elements.
@@ -279,8 +286,11 @@ impl Queue {
 
     /// Some nodes may be dead, so their clients must take no elements. One that lives asks again.
     pub(crate) fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
-        let tasks = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
-        let calls: Vec<CallId> = tasks.filter(|task| is_away(task.from)).map(|task| task.call).collect();
+        let held = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
+        let calls: Vec<CallId> = held
+            .filter(|queued| is_away(queued.from))
+            .map(|queued| queued.call)
+            .collect();
         calls.into_iter().for_each(|call| self.close(call));
     }
 
@@ -304,7 +314,7 @@ impl Queue {
 
     /// The next jobs that have not run yet, each with the count of its arrival.
     pub(crate) fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
-        self.ready.iter().map(|task| (task.rank.1, &task.job))
+        self.ready.iter().map(|queued| (queued.rank.1, &queued.job))
     }
 }
 

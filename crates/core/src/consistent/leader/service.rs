@@ -17,11 +17,11 @@ use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
-use crate::consistent::job_context::moment;
-use crate::consistent::leader::disk_shortage::Shortage;
+use crate::consistent::job_context::job_context;
+use crate::consistent::leader::disk_shortage::DiskShortage;
 use crate::consistent::leader::overlay::Overlay;
-use crate::consistent::leader::queue::{Queue, Task};
-use crate::consistent::raft_log::Journal;
+use crate::consistent::leader::queue::{Queue, QueuedCall};
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
@@ -59,8 +59,8 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    fn is_over(&self, journal: &Journal, read_index: &ReadIndex) -> bool {
-        self.index <= journal.raft.committed() && read_index.is_confirmed(self.heartbeat)
+    fn is_over(&self, raft_log: &RaftLog, read_index: &ReadIndex) -> bool {
+        self.index <= raft_log.raft.committed() && read_index.is_confirmed(self.heartbeat)
     }
 }
 
@@ -68,7 +68,7 @@ impl Round {
 #[derive(Debug)]
 struct Running {
     /// `None` for the expiry sweep.
-    task: Option<Task>,
+    queued: Option<QueuedCall>,
     deadline: Time,
     state: State,
     /// The records that it will probably read, as far as they were not asked for.
@@ -96,8 +96,8 @@ pub(crate) struct Service {
     /// Entries proposed.
     pub proposals: u64,
     /// The nodes whose calls it has taken.
-    pub askers: BTreeSet<NodeId>,
-    pub shortage: Shortage,
+    pub callers: BTreeSet<NodeId>,
+    pub disk_shortage: DiskShortage,
     /// In a split bucket: the first entry of this term up to which the log is known to give the group its slots.
     pub filled_at: Option<u64>,
     bucket: BucketId,
@@ -123,18 +123,18 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(crate) fn new(database: Database, journal: &Journal) -> Self {
+    pub(crate) fn new(database: Database, raft_log: &RaftLog) -> Self {
         Self {
-            term: journal.raft.term(),
+            term: raft_log.raft.term(),
             queue: Queue::default(),
             read_index: ReadIndex::default(),
             is_sweep_due: true,
             proposals: 0,
-            askers: BTreeSet::new(),
-            shortage: Shortage::default(),
+            callers: BTreeSet::new(),
+            disk_shortage: DiskShortage::default(),
             filled_at: None,
-            bucket: journal.bucket(),
-            first: journal.raft.last().index,
+            bucket: raft_log.bucket(),
+            first: raft_log.raft.last().index,
             database,
             overlay: Overlay::default(),
             running: None,
@@ -151,15 +151,15 @@ impl Service {
     }
 
     /// A call arrives. Another node's job is dropped if the group's language can't read it.
-    pub(crate) fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn take(&mut self, from: NodeId, mut request: CallRequest, share: &Share, site: &Site) {
         if from != site.id {
-            let Some(job) = self.database.languages().check(ask.job) else {
+            let Some(job) = self.database.languages().check(request.job) else {
                 return;
             };
-            ask.job = job;
+            request.job = job;
         }
-        self.askers.insert(from);
-        self.queue.push(from, ask, share, site);
+        self.callers.insert(from);
+        self.queue.push(from, request, share, site);
     }
 
     /// The client of a blocking call has gone.
@@ -170,8 +170,8 @@ impl Service {
 
     /// What it holds in memory beside the log. The job that runs stands for what it will write.
     pub(crate) fn held(&self) -> Held {
-        let task = self.running.as_ref().and_then(|running| running.task.as_ref());
-        let job_bytes = task.map_or(0, |task| task.job.as_bytes().len());
+        let queued = self.running.as_ref().and_then(|running| running.queued.as_ref());
+        let job_bytes = queued.map_or(0, |queued| queued.job.as_bytes().len());
         Held {
             undecided: (self.overlay.open_bytes() + job_bytes) as u64,
             ..self.queue.held()
@@ -179,20 +179,20 @@ impl Service {
     }
 
     /// What its writes hold until they are in the records.
-    fn backlog_bytes(&self, journal: &Journal) -> u64 {
-        let held = self.held().plus(journal.held());
+    fn backlog_bytes(&self, raft_log: &RaftLog) -> u64 {
+        let held = self.held().plus(raft_log.held());
         held.unstored + held.undecided
     }
 
-    fn may_write(&self, journal: &Journal) -> bool {
-        let is_admitted = journal.share.for_writes().admits(self.backlog_bytes(journal));
-        (is_admitted && !journal.share.is_overlong(journal.raft.unloaded_bytes()))
+    fn may_write(&self, raft_log: &RaftLog) -> bool {
+        let is_admitted = raft_log.share.for_writes().admits(self.backlog_bytes(raft_log));
+        (is_admitted && !raft_log.share.is_overlong(raft_log.raft.unloaded_bytes()))
             || active(Mutant::IgnoresBackpressure)
     }
 
     /// True if its jobs wait because of what other groups hold.
-    pub(crate) fn is_starved(&self, journal: &Journal) -> bool {
-        let (budget, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
+    pub(crate) fn is_starved(&self, raft_log: &RaftLog) -> bool {
+        let (budget, own) = (raft_log.share.for_writes(), self.backlog_bytes(raft_log));
         self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
     }
 
@@ -204,8 +204,8 @@ impl Service {
 
     /// True if a transfer of leadership would abort a transaction with a wide lock. That holds beyond the job that
     /// prepares or ends the lock, until its round is over: a leader that hands over begins no further round.
-    pub(crate) fn has_wide_transaction(&self, journal: &Journal) -> bool {
-        let is_awaited = |round: &Round| round.may_end_wide_lock && !round.is_over(journal, &self.read_index);
+    pub(crate) fn has_wide_transaction(&self, raft_log: &RaftLog) -> bool {
+        let is_awaited = |round: &Round| round.may_end_wide_lock && !round.is_over(raft_log, &self.read_index);
         self.database.holds_wide_lock()
             || self.running.as_ref().is_some_and(|running| running.may_end_wide_lock)
             || self.gathering.may_end_wide_lock
@@ -213,18 +213,18 @@ impl Service {
     }
 
     /// Runs jobs until one must wait for the store, or the turn's work is done.
-    pub(crate) fn run(&mut self, journal: &mut Journal, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
-        if journal.applied() < self.first || !self.may_write(journal) {
-            journal.apply_now(site);
+    pub(crate) fn run(&mut self, raft_log: &mut RaftLog, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        if raft_log.applied() < self.first || !self.may_write(raft_log) {
+            raft_log.apply_now(site);
         }
         while self.steps_left > 0 {
             if self.running.is_none() {
-                self.running = self.begin(journal, site);
+                self.running = self.begin(raft_log, site);
             }
             if let Some(storage) = &storage {
                 self.prefetch(&**storage);
             }
-            if !self.step(&journal.share, storage.as_deref_mut(), site) {
+            if !self.step(&raft_log.share, storage.as_deref_mut(), site) {
                 return;
             }
         }
@@ -288,9 +288,9 @@ impl Service {
                 if done.deleted.unswept_trims > 0 {
                     site.notice(Notice::TrimUnswept { bucket: self.bucket });
                 }
-                let (task, may_end_wide_lock) = (running.task.take(), running.may_end_wide_lock);
+                let (queued, may_end_wide_lock) = (running.queued.take(), running.may_end_wide_lock);
                 self.running = None;
-                self.end(task, done, share, site.now.time);
+                self.end(queued, done, share, site.now.time);
                 self.gathering.may_end_wide_lock |= may_end_wide_lock && !self.gathering.answers.is_empty();
                 return true;
             }
@@ -301,58 +301,61 @@ impl Service {
         true
     }
 
-    fn may_begin(&self, journal: &Journal) -> bool {
+    fn may_begin(&self, raft_log: &RaftLog) -> bool {
         let gathered = (self.overlay.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
-        (journal.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
+        (raft_log.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
     }
 
-    fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
+    fn begin(&mut self, raft_log: &RaftLog, site: &mut Site) -> Option<Running> {
         self.overlay.forget(if active(Mutant::OverlayForgottenEarly) {
-            journal.applied()
+            raft_log.applied()
         } else {
-            journal.stored()
+            raft_log.stored()
         });
-        if !self.may_begin(journal) {
+        if !self.may_begin(raft_log) {
             return None;
         }
         let now = site.now.time;
         // The expiry sweep gets one piece of each round, what writers owe it, and all the time that clients leave.
-        let task = if !self.may_write(journal) {
+        let queued = if !self.may_write(raft_log) {
             Some(self.queue.pop_read(now)?)
         } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
             None
         } else {
             self.queue.pop(now)
         };
-        if task.is_none() && !self.is_sweep_due {
+        if queued.is_none() && !self.is_sweep_due {
             return None;
         }
-        self.owed_until = match task {
+        self.owed_until = match queued {
             Some(_) => Time::NEVER,
             None => self.owed_until.min(now.plus_ms(OWED_MS_MAX)),
         };
-        let moment = Moment {
-            may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
-            asker: task.as_ref().map(Task::asker).unwrap_or_default(),
-            majority_has_room: !self.shortage.has_lasted(now),
-            ..moment(journal, site)?
+        let context = Moment {
+            may_wait: queued.as_ref().is_some_and(|queued| now < queued.wait_ends),
+            asker: queued.as_ref().map(QueuedCall::asker).unwrap_or_default(),
+            majority_has_room: !self.disk_shortage.has_lasted(now),
+            ..context(raft_log, site)?
         };
-        let is_of_coordinator = task.as_ref().is_some_and(|task| task.job.language() == GROUP_LANGUAGE);
+        let is_of_coordinator = queued
+            .as_ref()
+            .is_some_and(|queued| queued.job.language() == GROUP_LANGUAGE);
         let may_end_wide_lock = is_of_coordinator && self.database.holds_wide_lock();
-        match &task {
-            Some(task) if active(Mutant::LeaderForgetsAnswers) => {
-                let caller = task.call.caller ^ self.term;
-                self.database.begin(CallId { caller, ..task.call }, &task.job, moment);
+        match &queued {
+            Some(queued) if active(Mutant::LeaderForgetsAnswers) => {
+                let caller = queued.call.caller ^ self.term;
+                self.database
+                    .begin(CallId { caller, ..queued.call }, &queued.job, context);
             }
-            Some(task) => self.database.begin(task.call, &task.job, moment),
-            None => self.database.begin_sweep(moment),
+            Some(queued) => self.database.begin(queued.call, &queued.job, context),
+            None => self.database.begin_sweep(context),
         }
-        let keys = task.iter().flat_map(|task| self.database.later_keys(&task.job));
+        let keys = queued.iter().flat_map(|queued| self.database.later_keys(&queued.job));
         Some(Running {
             ahead: keys.map(|key| self.key_of_head(key)).collect(),
             has_told: false,
             may_end_wide_lock,
-            task,
+            queued,
             // A prepared transaction must be applied, however long that takes.
             deadline: if is_of_coordinator {
                 Time::NEVER
@@ -405,7 +408,7 @@ impl Service {
             (State::Scanning(_, range), reply) => {
                 // The expiry sweep sees damaged records as empty, so that it can delete them.
                 let page = records::checked_page_in(reply, site)
-                    .filter(|page| page.damaged.is_empty() || running.task.is_none());
+                    .filter(|page| page.damaged.is_empty() || running.queued.is_none());
                 page.map(|page| Given::Page(self.overlay.over(records::named(&page, range.direction), range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
@@ -418,9 +421,9 @@ impl Service {
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
-    fn end(&mut self, task: Option<Task>, done: Done, share: &Share, now: Time) {
+    fn end(&mut self, queued: Option<QueuedCall>, done: Done, share: &Share, now: Time) {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
-            || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
+            || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
         if !is_dropped {
             self.overlay.write(done.writes);
         }
@@ -435,7 +438,7 @@ impl Service {
         if done.wakes_all {
             self.queue.signal_all();
         }
-        let Some(task) = task else {
+        let Some(queued) = queued else {
             (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
             return;
         };
@@ -443,15 +446,15 @@ impl Service {
         let answer = match done.ending {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
-            Ending::Waits(signals) => return self.queue.wait(task, signals, share),
+            Ending::Waits(signals) => return self.queue.wait(queued, signals, share),
             // The call was cancelled while its job waited for the store, before the job claimed its keys.
-            Ending::Blocked(_) if !self.queue.is_open(&task) => {
-                self.is_sweep_due |= self.database.on_cancelled(task.call);
+            Ending::Blocked(_) if !self.queue.is_open(&queued) => {
+                self.is_sweep_due |= self.database.on_cancelled(queued.call);
                 return;
             }
-            Ending::Blocked(signal) => return self.queue.block(task, signal, share),
+            Ending::Blocked(signal) => return self.queue.block(queued, signal, share),
             Ending::Redirected(redirect) => Answer::Redirected(redirect),
-            Ending::Stale | Ending::Swept { .. } => return self.queue.close(task.call),
+            Ending::Stale | Ending::Swept { .. } => return self.queue.close(queued.call),
         };
         let round = if done.is_provisional {
             &mut self.provisional
@@ -460,17 +463,17 @@ impl Service {
         };
         if let Answer::Done(replies) | Answer::TimedOut(replies) = &answer {
             if replies.0.is_empty() {
-                self.queue.on_no_room(&task, now);
+                self.queue.on_no_room(&queued, now);
             }
             round.bytes += replies.0.len();
         }
-        round.answers.push((task.from, task.call, answer));
+        round.answers.push((queued.from, queued.call, answer));
     }
 
-    fn has_round(&self, journal: &Journal) -> bool {
+    fn has_round(&self, raft_log: &RaftLog) -> bool {
         let Round { answers, jobs, .. } = &self.gathering;
         let has_gathered = self.overlay.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
-        has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
+        has_gathered && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
     }
 
     /// Jobs may do another turn's work.
@@ -479,25 +482,25 @@ impl Service {
     }
 
     /// Ends the node's turn: sends what was batched to the other members.
-    pub(crate) fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn end_turn(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.look_ahead(site);
-        if !self.has_round(journal) || site.now.time < self.next_entry_at {
+        if !self.has_round(raft_log) || site.now.time < self.next_entry_at {
             return;
         }
         let mut round = std::mem::take(&mut self.gathering);
         if self.overlay.open_bytes() > 0 {
-            let proposed = journal.act(site, |raft, _, out| raft.propose(self.overlay.entry(), out));
+            let proposed = raft_log.act(site, |raft, _, out| raft.propose(self.overlay.entry(), out));
             self.overlay.on_logged(proposed.expect("it may propose"));
             self.proposals += 1;
-            if journal.share.is_long(journal.raft.unloaded_bytes()) {
+            if raft_log.share.is_long(raft_log.raft.unloaded_bytes()) {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
             }
         } else {
-            round.heartbeat = ReadIndex::send_heartbeat(journal, site);
+            round.heartbeat = ReadIndex::send_heartbeat(raft_log, site);
         }
         // The expiry sweep goes before clients again once some of them have had their turn.
         self.has_swept &= round.answers.is_empty();
-        round.index = journal.raft.last().index;
+        round.index = raft_log.raft.last().index;
         self.filled_at = self
             .filled_at
             .or_else(|| self.database.group_slots().map(|_| round.index));
@@ -538,8 +541,8 @@ impl Service {
     }
 
     /// The next round whose answers may leave.
-    pub(crate) fn take_round(&mut self, journal: &Journal) -> Option<Round> {
-        let is_over = |round: &mut Round| round.is_over(journal, &self.read_index);
+    pub(crate) fn take_round(&mut self, raft_log: &RaftLog) -> Option<Round> {
+        let is_over = |round: &mut Round| round.is_over(raft_log, &self.read_index);
         let round = if self.provisional.answers.is_empty() {
             self.rounds.pop_front_if(is_over)?
         } else {
@@ -550,14 +553,14 @@ impl Service {
     }
 
     /// When the next turn is to end.
-    pub(crate) fn due(&self, journal: &Journal, now: Time) -> Time {
-        let may_go_on = self.running.is_none() && self.may_begin(journal) && self.may_write(journal);
+    pub(crate) fn due(&self, raft_log: &RaftLog, now: Time) -> Time {
+        let may_run_job = self.running.is_none() && self.may_begin(raft_log) && self.may_write(raft_log);
         // Provisional answers may have filled a round, and left.
-        if self.steps_left == 0 || (may_go_on && self.queue.has_work()) {
+        if self.steps_left == 0 || (may_run_job && self.queue.has_work()) {
             now
-        } else if self.has_round(journal) {
+        } else if self.has_round(raft_log) {
             now.max(self.next_entry_at)
-        } else if may_go_on {
+        } else if may_run_job {
             self.queue.due()
         } else {
             Time::NEVER

@@ -56,8 +56,8 @@ impl Balance {
         }
         self.next_at = now.plus_ms(HEARTBEAT_MS);
         let members = groups.values().filter_map(|group| group.member.as_ref());
-        let leading = members.filter(|member| member.journal.is_leading());
-        let leading = leading.filter_map(|member| Some((member, *self.preferred.get(&member.journal.group)?)));
+        let leading = members.filter(|member| member.raft_log.is_leading());
+        let leading = leading.filter_map(|member| Some((member, *self.preferred.get(&member.raft_log.group)?)));
         let mut counts: BTreeMap<Class, usize> = BTreeMap::new();
         for (_, (class, _)) in leading.clone() {
             *counts.entry(class).or_default() += 1;
@@ -71,12 +71,12 @@ impl Balance {
                 .filter(|_| !active(Mutant::BalanceRestartsSplit))
                 .map(|(parent, ..)| parent),
         );
-        let free = leading.filter(|(member, _)| !parents.contains(&member.journal.group));
+        let free = leading.filter(|(member, _)| !parents.contains(&member.raft_log.group));
         let steps = free.filter_map(|(member, (class, node))| {
             let count = counts.get_mut(&class)?;
             let is_due = *count > self.shares.get(&class).copied().unwrap_or(0) && member.may_pass_to(node, now);
             *count -= usize::from(is_due);
-            is_due.then_some((member.journal.group, node))
+            is_due.then_some((member.raft_log.group, node))
         });
         steps.take(steps_max).collect()
     }

@@ -1,4 +1,4 @@
-//! Drives this node's [`Routine`]s: the transactions of its clients, and its chores in split buckets. It makes their
+//! Drives this node's [`CoordinatorTask`]s: the transactions of its clients, and its chores in split buckets. It makes their
 //! calls, wakes them, and answers a client by its deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use crate::base::time::Time;
 use crate::cluster;
 use crate::cluster::group_view::Oversize;
 use crate::consistent::calls::{self, Request};
-use crate::consistent::job_context::moment_in;
+use crate::consistent::job_context::bucket_context;
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::{has_majority, part_of};
 use crate::consistent::sending::publish;
@@ -32,8 +32,8 @@ const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader
 
 /// What a node does for a group that it leads. It does each once at a time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Chore {
-    Errand(GroupId, Errand),
+pub(crate) enum BackgroundTask {
+    Recovery(GroupId, Errand),
     /// The parent and the child.
     Split(GroupId, GroupId),
     Measure(GroupId),
@@ -53,27 +53,27 @@ struct Client {
 
 #[derive(Debug)]
 struct Running {
-    routine: Routine,
+    task: Routine,
     bucket: BucketId,
     /// `None` once it has its answer.
     client: Option<Client>,
-    chore: Option<Chore>,
+    background: Option<BackgroundTask>,
     /// Its place in the schedule.
     due: Time,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Routines {
+pub(crate) struct CoordinatorTasks {
     running: BTreeMap<u64, Running>,
     last_id: u64,
     schedule: BTreeSet<(Time, u64)>,
     blocking: BTreeMap<RequestId, u64>,
-    chores: BTreeSet<Chore>,
+    background: BTreeSet<BackgroundTask>,
     /// What their jobs hold together.
     held_bytes: u64,
 }
 
-impl Routines {
+impl CoordinatorTasks {
     pub(crate) fn len(&self) -> usize {
         self.running.len()
     }
@@ -82,30 +82,39 @@ impl Routines {
         self.schedule.first().map_or(Time::NEVER, |(due, _)| *due)
     }
 
-    pub(crate) fn is_doing(&self, chore: &Chore) -> bool {
-        self.chores.contains(chore)
+    pub(crate) fn is_doing(&self, background: &BackgroundTask) -> bool {
+        self.background.contains(background)
     }
 
     /// Splits and their measurements share what the clients leave. An operator's ceiling could keep one from ending.
     fn set_pace(&mut self, id: u64, site: &Site) {
-        let is_paced = |chore: &Chore| !matches!(chore, Chore::Errand(..)) && !active(Mutant::SplitUnpaced);
+        let is_paced = |background: &BackgroundTask| {
+            !matches!(background, BackgroundTask::Recovery(..)) && !active(Mutant::SplitUnpaced)
+        };
         let running = self.running.get_mut(&id);
-        if let Some(running) = running.filter(|running| running.chore.as_ref().is_some_and(is_paced)) {
-            let sharers = self.chores.iter().filter(|chore| is_paced(chore)).count();
+        if let Some(running) = running.filter(|running| running.background.as_ref().is_some_and(is_paced)) {
+            let sharers = self.background.iter().filter(|background| is_paced(background)).count();
             let share = site.background.transfers.share();
-            running.routine.set_pace(share / sharers.max(1) as u64);
+            running.task.set_pace(share / sharers.max(1) as u64);
         }
     }
 
-    fn add(&mut self, routine: Routine, bucket: BucketId, client: Option<Client>, chore: Option<Chore>, now: Time) {
+    fn add(
+        &mut self,
+        task: Routine,
+        bucket: BucketId,
+        client: Option<Client>,
+        background: Option<BackgroundTask>,
+        now: Time,
+    ) {
         self.last_id += 1;
-        self.chores.extend(chore.clone());
+        self.background.extend(background.clone());
         self.schedule.insert((now, self.last_id));
         let running = Running {
-            routine,
+            task,
             bucket,
             client,
-            chore,
+            background,
             due: now,
         };
         self.running.insert(self.last_id, running);
@@ -122,7 +131,7 @@ impl Routines {
         let Some(running) = self.running.get_mut(&id) else {
             return;
         };
-        running.routine.cancel();
+        running.task.cancel();
         if let Some(client) = running.client.take() {
             if let Origin::Client(request) = client.origin {
                 self.blocking.remove(&request);
@@ -163,7 +172,7 @@ impl Routines {
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         let Some(&id) = self.blocking.get(&request) else { return };
         if let Some(running) = self.running.get_mut(&id) {
-            running.routine.cancel();
+            running.task.cancel();
             running.client.iter_mut().for_each(|client| client.has_given_up = true);
         }
         self.wake_at(id, site.now.time);
@@ -172,13 +181,13 @@ impl Routines {
 
 impl Groups {
     /// Begins a routine for a job in a split bucket.
-    pub(super) fn begin_routine(&mut self, request: Request, site: &mut Site) {
+    pub(super) fn begin_task(&mut self, request: Request, site: &mut Site) {
         let (now, bucket) = (site.now.time, request.bucket);
-        if self.routines.len() >= CALLS_MAX {
+        if self.tasks.len() >= CALLS_MAX {
             site.stats.busy += 1;
             return calls::refuse(request.origin, Cause::Busy { retry_after_ms: 100 }, site);
         }
-        let Some((map, moment)) = self.start_in(bucket, site) else {
+        let Some((map, context)) = self.start_in(bucket, site) else {
             return calls::refuse(request.origin, Cause::NoSuchBucket, site);
         };
         let client = Client {
@@ -190,52 +199,52 @@ impl Groups {
             has_given_up: false,
         };
         if let (Origin::Client(id), true) = (request.origin, request.may_block()) {
-            self.routines.blocking.insert(id, self.routines.last_id + 1);
+            self.tasks.blocking.insert(id, self.tasks.last_id + 1);
         }
         let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
         let since_ms = Some(request.since.0 / 1_000);
-        let routine = if request.job.language() == FEED_LANGUAGE {
+        let task = if request.job.language() == FEED_LANGUAGE {
             // A wait for changes gives no precedence for locks.
             let since_ms = since_ms.filter(|_| !request.may_block());
-            Routine::feed(map, moment, request.job, since_ms, wait_ms)
+            Routine::feed(map, context, request.job, since_ms, wait_ms)
         } else {
             site.stats.transactions += 1;
             let languages = self.settings.languages.only(language_of(bucket));
             Routine::transaction(
                 map,
-                moment,
+                context,
                 languages,
                 (request.job, request.needs),
                 since_ms,
                 (wait_ms, JOB_MS_MAX),
             )
         };
-        self.routines.add(routine, bucket, Some(client), None, now);
+        self.tasks.add(task, bucket, Some(client), None, now);
     }
 
     /// Does nothing if the chore is under way.
-    pub(super) fn begin_chore(
+    pub(super) fn begin_background_task(
         &mut self,
-        chore: Chore,
+        background: BackgroundTask,
         bucket: BucketId,
         site: &mut Site,
         make: impl FnOnce(Rc<Map>, Moment) -> Routine,
     ) {
-        if !self.routines.is_doing(&chore)
-            && let Some((map, moment)) = self.start_in(bucket, site)
+        if !self.tasks.is_doing(&background)
+            && let Some((map, context)) = self.start_in(bucket, site)
         {
-            (self.routines).add(make(map, moment), bucket, None, Some(chore), site.now.time);
+            (self.tasks).add(make(map, context), bucket, None, Some(background), site.now.time);
         }
     }
 
     fn start_in(&self, bucket: BucketId, site: &mut Site) -> Option<(Rc<Map>, Moment)> {
         let limits = self.job_limits(site);
-        Some((self.router.map(bucket)?.clone(), moment_in(bucket, limits, site)?))
+        Some((self.router.map(bucket)?.clone(), bucket_context(bucket, limits, site)?))
     }
 
     /// A call of a routine has ended.
-    pub(crate) fn on_routine_call(&mut self, id: u64, call: u32, outcome: &Outcome, site: &mut Site) {
-        let Some(running) = self.routines.running.get_mut(&id) else {
+    pub(crate) fn on_task_call(&mut self, id: u64, call: u32, outcome: &Outcome, site: &mut Site) {
+        let Some(running) = self.tasks.running.get_mut(&id) else {
             return;
         };
         let replies = if let Outcome::Replies(replies, _) = outcome {
@@ -243,77 +252,75 @@ impl Groups {
         } else {
             None
         };
-        running.routine.on_answer(call, replies);
-        self.routines.wake_at(id, site.now.time);
+        running.task.on_answer(call, replies);
+        self.tasks.wake_at(id, site.now.time);
     }
 
     /// Each that is due takes one step.
-    pub(super) fn run_routines(&mut self, site: &mut Site) {
-        let due = self
-            .routines
-            .schedule
-            .iter()
-            .take_while(|(due, _)| *due <= site.now.time);
+    pub(super) fn run_tasks(&mut self, site: &mut Site) {
+        let due = self.tasks.schedule.iter().take_while(|(due, _)| *due <= site.now.time);
         for id in Vec::from_iter(due.map(|(_, id)| *id)) {
-            self.run_routine(id, site);
+            self.run_task(id, site);
         }
     }
 
-    fn run_routine(&mut self, id: u64, site: &mut Site) {
-        self.routines.set_pace(id, site);
-        let Some(running) = self.routines.running.get_mut(&id) else {
+    fn run_task(&mut self, id: u64, site: &mut Site) {
+        self.tasks.set_pace(id, site);
+        let Some(running) = self.tasks.running.get_mut(&id) else {
             return;
         };
-        let (now, bucket, chore) = (site.now.time, running.bucket, running.chore.clone());
-        let (map, held_before) = (self.router.map(bucket), running.routine.held_bytes() as u64);
-        let reports = map.map(|map| running.routine.go_on(now.0 / 1_000, site.agreed_wall().0, map));
-        let is_over = reports.is_none() || running.routine.is_over();
-        let held = if is_over {
-            0
-        } else {
-            running.routine.held_bytes() as u64
-        };
-        let others = self.routines.held_bytes - held_before;
-        self.routines.held_bytes = others + held;
+        let (now, bucket, background) = (site.now.time, running.bucket, running.background.clone());
+        let (map, held_before) = (self.router.map(bucket), running.task.held_bytes() as u64);
+        let reports = map.map(|map| running.task.go_on(now.0 / 1_000, site.agreed_wall().0, map));
+        let is_over = reports.is_none() || running.task.is_over();
+        let held = if is_over { 0 } else { running.task.held_bytes() as u64 };
+        let others = self.tasks.held_bytes - held_before;
+        self.tasks.held_bytes = others + held;
         // One alone may exceed the budget, as a job at a leader may.
         let is_too_much = held > held_before.max(SMALL_BYTES_MAX) && others > self.settings.budget.jobs;
-        let due = Time(running.routine.due_ms().saturating_mul(1_000)).min(Time::NEVER);
+        let due = Time(running.task.due_ms().saturating_mul(1_000)).min(Time::NEVER);
         for report in reports.unwrap_or_default() {
-            self.on_report(id, (bucket, chore.as_ref()), report, site);
+            self.on_report(id, (bucket, background.as_ref()), report, site);
         }
-        match self.routines.running[&id].client {
+        match self.tasks.running[&id].client {
             Some(Client {
                 has_given_up: true,
                 is_in_doubt: false,
                 ..
-            }) => self.routines.answer(id, calls::given_up(), site),
+            }) => self.tasks.answer(id, calls::given_up(), site),
             Some(Client { is_in_doubt: false, .. }) if is_too_much => {
                 site.stats.busy += 1;
                 let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
-                self.routines.answer(id, Outcome::Failed(failure), site);
+                self.tasks.answer(id, Outcome::Failed(failure), site);
             }
-            Some(Client { deadline, .. }) if is_over || deadline <= now => self.routines.fail(id, site),
+            Some(Client { deadline, .. }) if is_over || deadline <= now => self.tasks.fail(id, site),
             Some(_) | None => {}
         }
-        let deadline = self.routines.running[&id].client.as_ref().map(|client| client.deadline);
+        let deadline = self.tasks.running[&id].client.as_ref().map(|client| client.deadline);
         if is_over {
-            self.routines.wake_at(id, Time::NEVER);
-            self.routines.running.remove(&id);
-            chore.inspect(|chore| _ = self.routines.chores.remove(chore));
+            self.tasks.wake_at(id, Time::NEVER);
+            self.tasks.running.remove(&id);
+            background.inspect(|background| _ = self.tasks.background.remove(background));
         } else {
-            self.routines.wake_at(id, due.min(deadline.unwrap_or(Time::NEVER)));
+            self.tasks.wake_at(id, due.min(deadline.unwrap_or(Time::NEVER)));
         }
     }
 
-    fn on_report(&mut self, id: u64, (bucket, chore): (BucketId, Option<&Chore>), report: Report, site: &mut Site) {
-        match (report, chore) {
+    fn on_report(
+        &mut self,
+        id: u64,
+        (bucket, background): (BucketId, Option<&BackgroundTask>),
+        report: Report,
+        site: &mut Site,
+    ) {
+        match (report, background) {
             (Report::Call(outgoing), _) => self.call_for(id, bucket, outgoing, site),
             (Report::Narrowed(group, end), _) => {
                 (self.router).on_narrowed(GroupId(group), end, site.routing.ring().cluster());
             }
             (Report::InDoubt(is_in_doubt), _) => {
                 let client = self
-                    .routines
+                    .tasks
                     .running
                     .get_mut(&id)
                     .and_then(|running| running.client.as_mut());
@@ -326,21 +333,25 @@ impl Groups {
                     n,
                     ..Answered::default()
                 };
-                self.routines.answer(id, Outcome::Replies(replies, answered), site);
+                self.tasks.answer(id, Outcome::Replies(replies, answered), site);
             }
             (Report::Published(channel, message), _) => {
                 publish(channel.clone(), message.clone(), site);
                 site.out.push(Effect::Published { channel, message });
             }
-            (Report::Median(first), Some(&Chore::Measure(group))) => {
+            (Report::Median(first), Some(&BackgroundTask::Measure(group))) => {
                 self.splits.on_median(group);
                 self.proposals.push(cluster::Command::Split { group, first });
             }
-            (Report::Indivisible(slot), Some(&Chore::Measure(group))) => {
+            (Report::Indivisible(slot), Some(&BackgroundTask::Measure(group))) => {
                 self.splits.on_indivisible(group, Oversize::Slot(slot));
             }
-            (Report::Uneven, Some(&Chore::Measure(group))) => self.splits.on_indivisible(group, Oversize::Uneven),
-            (Report::Split, Some(&Chore::Split(_, child))) => self.proposals.push(cluster::Command::SplitDone(child)),
+            (Report::Uneven, Some(&BackgroundTask::Measure(group))) => {
+                self.splits.on_indivisible(group, Oversize::Uneven)
+            }
+            (Report::Split, Some(&BackgroundTask::Split(_, child))) => {
+                self.proposals.push(cluster::Command::SplitDone(child))
+            }
             (Report::Median(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
                 unreachable!("only chores report that")
             }
@@ -349,7 +360,9 @@ impl Groups {
 
     fn call_for(&mut self, id: u64, bucket: BucketId, outgoing: Outgoing, site: &mut Site) {
         let (now, group) = (site.now.time, GroupId(outgoing.group));
-        let origin = outgoing.number.map_or(Origin::Nobody, |call| Origin::Routine(id, call));
+        let origin = outgoing
+            .number
+            .map_or(Origin::Nobody, |call| Origin::CoordinatorTask(id, call));
         // Another node may have named a group that this one has yet to hear of.
         if (site.routing.ring().cluster().slot_group(group)).is_none_or(|group| group.bucket != bucket) {
             return calls::refuse(origin, Cause::NoSuchBucket, site);
@@ -357,7 +370,7 @@ impl Groups {
         if outgoing.is_optional && !has_majority(group, site) {
             return calls::refuse(origin, Cause::Unavailable(UNSERVED.into()), site);
         }
-        let client = (self.routines.running.get(&id)).and_then(|running| running.client.as_ref());
+        let client = (self.tasks.running.get(&id)).and_then(|running| running.client.as_ref());
         let ranked = client.filter(|_| outgoing.has_rank_of_client);
         let request = Request {
             origin,

@@ -11,7 +11,7 @@ use crate::site::Site;
 impl Groups {
     /// To be called again and again while the link to a node lags.
     pub(crate) fn on_lag(&mut self, node: NodeId, lag: Lag, site: &mut Site) {
-        let is_awake = |member: &GroupMember| !member.journal.raft.is_quiescent();
+        let is_awake = |member: &GroupMember| !member.raft_log.raft.is_quiescent();
         let has_timers = |group: &BucketGroup| group.calls.len() > 0 || group.member.as_ref().is_some_and(is_awake);
         let groups = self.groups.values().filter(|group| has_timers(group));
         for id in Vec::from_iter(groups.map(|group| group.id)) {
@@ -19,7 +19,7 @@ impl Groups {
                 let now = site.now.time;
                 group.calls.on_lag(node, now);
                 if let Some(member) = &mut group.member {
-                    member.journal.raft.on_lag(now, node, lag);
+                    member.raft_log.raft.on_lag(now, node, lag);
                     member.transfer.on_lag(node, lag, now);
                 }
             });

@@ -29,10 +29,10 @@ use crate::consistent::group::index_entry::IndexEntry;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group::status_poll::{NoRescue, Rescue};
 use crate::consistent::multi_raft::balance::Balance;
-use crate::consistent::multi_raft::coordinator_tasks::Routines;
+use crate::consistent::multi_raft::coordinator_tasks::CoordinatorTasks;
 use crate::consistent::multi_raft::index::Index;
 use crate::consistent::multi_raft::pipelines::Pipelines;
-use crate::consistent::multi_raft::quiescence_reports::{Circumstances, Reports};
+use crate::consistent::multi_raft::quiescence_reports::{NodeConditions, Reports};
 use crate::consistent::multi_raft::router::Router;
 use crate::consistent::multi_raft::splits::Splits;
 use crate::consistent::multi_raft::stored_logs::of_buckets;
@@ -63,9 +63,9 @@ pub struct Groups {
     balance: Balance,
     router: Router,
     pipelines: Pipelines,
-    routines: Routines,
+    tasks: CoordinatorTasks,
     splits: Splits,
-    circumstances: Circumstances,
+    conditions: NodeConditions,
     reports: Reports,
     due: Time,
 }
@@ -91,9 +91,9 @@ impl Groups {
             balance: Balance::default(),
             router: Router::default(),
             pipelines: Pipelines::default(),
-            routines: Routines::default(),
+            tasks: CoordinatorTasks::default(),
             splits: Splits::default(),
-            circumstances: Circumstances::default(),
+            conditions: NodeConditions::default(),
             reports: Reports::default(),
             due: Time::NEVER,
         };
@@ -128,7 +128,7 @@ impl Groups {
             .or_insert_with(|| BucketGroup::new(id, None, site));
         let others = self.held.minus(group.held);
         if let Some(member) = &mut group.member {
-            member.journal.share = Share {
+            member.raft_log.share = Share {
                 budget: self.settings.budget,
                 others,
                 logs: self.logs,
@@ -136,7 +136,7 @@ impl Groups {
             };
         }
         let result = event(group, site);
-        group.go_on(&self.settings, storage, site);
+        group.advance(&self.settings, storage, site);
         group.held = group.member.as_ref().map(GroupMember::held).unwrap_or_default();
         self.held = others.plus(group.held);
         if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
@@ -201,7 +201,7 @@ impl Groups {
     #[must_use]
     pub(crate) fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
         let member = self.groups.get(&id)?.member.as_ref()?;
-        Some((member.journal.era, member.service.as_ref()?.term))
+        Some((member.raft_log.era, member.service.as_ref()?.term))
     }
 
     pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
@@ -237,7 +237,7 @@ impl Groups {
     /// When `end_turn` is due.
     #[must_use]
     pub fn due(&self, now: Time) -> Time {
-        let of_split = self.router.due().min(self.routines.due()).min(self.splits.look_at);
+        let of_split = self.router.due().min(self.tasks.due()).min(self.splits.check_at);
         if self.next_starved().is_some() {
             now
         } else {
@@ -248,9 +248,9 @@ impl Groups {
     /// Runs the calls that have gathered, sends what was batched, and acts on timers.
     pub fn end_turn(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         self.serve_starved(site);
-        self.look_after_splits(site);
+        self.check_splits(site);
         self.route_again(site);
-        self.run_routines(site);
+        self.run_tasks(site);
         for (id, node) in self.balance.next_step(&self.groups, site) {
             self.with(id, site, |group, site| group.pass_to(node, site));
         }
@@ -273,7 +273,7 @@ impl Groups {
         self.router.follow_ring(site.routing.ring().cluster());
         self.splits.follow_ring(site);
         let is_gone = |id: &GroupId, group: &mut BucketGroup| {
-            group.is_clear() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
+            group.has_no_replica() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
         };
         for (id, group) in self.groups.extract_if(.., is_gone) {
             self.index.update(id, group.indexed, IndexEntry::ABSENT);
@@ -291,7 +291,7 @@ impl Groups {
             .filter_map(|id| self.groups.get(&id))
             .all(|group| match &group.member {
                 Some(member) => member.has_done_its_share(role),
-                None => group.is_clear() && !matches!(role, Role::Target | Role::Joining),
+                None => group.has_no_replica() && !matches!(role, Role::Target | Role::Joining),
             })
     }
 
@@ -305,7 +305,7 @@ impl Groups {
         self.settings.is_leaving = true;
         self.with_each(site, |group, site| {
             group.resume(site);
-            group.look_at = site.now.time;
+            group.check_at = site.now.time;
         });
     }
 
@@ -315,12 +315,12 @@ impl Groups {
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
-                (member.journal.member_since_boot <= seen || active(Mutant::OldMemoryTakesMemberId))
+                (member.raft_log.member_since_boot <= seen || active(Mutant::OldMemoryTakesMemberId))
                     && !active(Mutant::OldDiskKeepsMemberId)
             };
-            if let Some(GroupMember { mut journal, .. }) = group.member.take_if(is_doubtful) {
-                journal.change_member_id(site);
-                group.member = Some(GroupMember::new(journal));
+            if let Some(GroupMember { mut raft_log, .. }) = group.member.take_if(is_doubtful) {
+                raft_log.change_member_id(site);
+                group.member = Some(GroupMember::new(raft_log));
             }
         });
     }
@@ -329,10 +329,10 @@ impl Groups {
     /// range and with whether another node has them too.
     fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(GroupId, (Bytes, Bytes), bool)> {
         let touched = |(id, group): (&GroupId, &BucketGroup)| {
-            let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
-            let (start, end) = records::bounds(member.journal.bucket());
+            let member = group.member.as_ref().filter(|member| member.raft_log.touched() > 0)?;
+            let (start, end) = records::bounds(member.raft_log.bucket());
             let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
-            (range.0 < range.1).then(|| (*id, range, member.journal.has_others()))
+            (range.0 < range.1).then(|| (*id, range, member.raft_log.has_others()))
         };
         self.groups.iter().filter_map(touched).collect()
     }
@@ -357,8 +357,8 @@ impl Groups {
     }
 
     /// Requests the status of every group, for an operator.
-    pub(crate) fn ask_around(&mut self, site: &mut Site) {
-        self.with_each(site, BucketGroup::ask_around);
+    pub(crate) fn poll_statuses(&mut self, site: &mut Site) {
+        self.with_each(site, BucketGroup::poll_statuses);
     }
 
     /// Plans the rescue of a group from the statuses that its nodes have just reported.
@@ -367,13 +367,13 @@ impl Groups {
     /// Why it is not rescued.
     pub fn rescue(&self, id: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
         let group = self.groups.get(&id).ok_or(NoRescue::NotNeeded)?;
-        group.census.rescue(id, site)
+        group.status_poll.rescue(id, site)
     }
 
     /// Calls of this node's clients that have no answer yet.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.index.calls() + self.router.len() + self.routines.len()
+        self.index.calls() + self.router.len() + self.tasks.len()
     }
 
     /// The calls among those that matter only while a routine waits for them. It looks at every call.

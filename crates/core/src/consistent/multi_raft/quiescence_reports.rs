@@ -1,7 +1,7 @@
 //! Lets the followers of quiescent groups answer stale reads. In place of their heartbeats, each node sends each peer
 //! one report of the groups in which it is still quiescent.
 //!
-//! A leader reports a group only while a majority has reported it within [`PATIENCE_MS`], which is as long as a leader
+//! A leader reports a group only while a majority has reported it within [`ELECTION_TIMEOUT_MS`], which is as long as a leader
 //! that is awake goes on without one. So the reads are no staler than in a group that is awake.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use crate::consistent::reads::stalls::Stalls;
 use crate::model::storage::StoreHealth;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::message::Message;
-use crate::raft::{PATIENCE_MS, Position};
+use crate::raft::{ELECTION_TIMEOUT_MS, Position};
 use crate::site::Site;
 
 /// Reports are so many milliseconds apart. When a group resumes, its followers doubt the heartbeats for up to 2 s, and
@@ -32,19 +32,19 @@ pub(super) struct Reports {
 
 /// What quiescent groups assume of their node.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Circumstances {
+pub(super) struct NodeConditions {
     peers_up: Vec<NodeId>,
     health: StoreHealth,
 }
 
 impl Groups {
-    pub(super) fn resume_if_circumstances_change(&mut self, site: &mut Site) {
-        let circumstances = Circumstances {
+    pub(super) fn resume_if_conditions_change(&mut self, site: &mut Site) {
+        let conditions = NodeConditions {
             peers_up: site.peers.up().collect(),
             health: site.health,
         };
-        if circumstances != self.circumstances {
-            self.circumstances = circumstances;
+        if conditions != self.conditions {
+            self.conditions = conditions;
             self.with_each(site, BucketGroup::resume);
         }
     }
@@ -61,12 +61,12 @@ impl Groups {
         self.reports.sent_at = Some(now);
         let mut by_node = BTreeMap::<NodeId, Vec<_>>::new();
         for (id, group) in &mut self.groups {
-            let Some(member) = group.member.as_mut().filter(|it| it.journal.raft.is_quiescent()) else {
+            let Some(member) = group.member.as_mut().filter(|it| it.raft_log.raft.is_quiescent()) else {
                 continue;
             };
-            let (raft, era) = (&member.journal.raft, member.journal.era);
+            let (raft, era) = (&member.raft_log.raft, member.raft_log.era);
             let mut tell = |node| by_node.entry(node).or_default().push((*id, era, raft.last()));
-            if !member.journal.is_leading() {
+            if !member.raft_log.is_leading() {
                 raft.leader().into_iter().for_each(|leader| tell(leader.node));
             } else if let Some(heard_at) = member.majority_heard_at(now) {
                 let voters = raft.voters().iter().map(|voter| voter.node);
@@ -96,21 +96,21 @@ impl Groups {
 
 impl GroupMember {
     fn on_quiescent(&mut self, from: NodeId, era: u64, last: Position, now: Time) {
-        let raft = &self.journal.raft;
-        if !raft.is_quiescent() || (self.journal.era, raft.last()) != (era, last) {
+        let raft = &self.raft_log.raft;
+        if !raft.is_quiescent() || (self.raft_log.era, raft.last()) != (era, last) {
             return;
         }
         if raft.leader().is_some_and(|leader| leader.node == from) {
             self.stale_reader.on_quiescent(now);
-        } else if self.journal.is_leading() && raft.voters().iter().any(|voter| voter.node == from) {
-            (self.reporters).retain(|(node, at)| *node != from && now < at.plus_ms(PATIENCE_MS));
+        } else if self.raft_log.is_leading() && raft.voters().iter().any(|voter| voter.node == from) {
+            (self.reporters).retain(|(node, at)| *node != from && now < at.plus_ms(ELECTION_TIMEOUT_MS));
             self.reporters.push((from, now));
         }
     }
 
     /// At a leader: since when a majority has reported that it still follows. `None` if that is too long ago.
     fn majority_heard_at(&self, now: Time) -> Option<Time> {
-        let voters = self.journal.raft.voters();
+        let voters = self.raft_log.raft.voters();
         let others_needed = voters.len() / 2;
         if others_needed == 0 || active(Mutant::ReportsWithoutMajority) {
             return Some(now);
@@ -118,6 +118,6 @@ impl GroupMember {
         let latest_first = self.reporters.iter().rev();
         let mut of_voters = latest_first.filter(|(node, _)| voters.iter().any(|voter| voter.node == *node));
         let (_, at) = of_voters.nth(others_needed - 1)?;
-        (now < at.plus_ms(PATIENCE_MS)).then_some(*at)
+        (now < at.plus_ms(ELECTION_TIMEOUT_MS)).then_some(*at)
     }
 }

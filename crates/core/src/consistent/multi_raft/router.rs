@@ -22,7 +22,7 @@ use crate::site::Site;
 use crate::site::local::Origin;
 
 /// A request waits for so long, in milliseconds, while this node's map does not show where a group's slots have gone.
-const AGAIN_MS: u64 = 5;
+const RETRY_MS: u64 = 5;
 /// The timeout of a job that a group's sweep has asked for.
 const SWEEP_JOB_MS: u64 = 3_000;
 
@@ -69,7 +69,7 @@ impl Router {
     pub(crate) fn on_redirected(&mut self, group: GroupId, requests: &mut Vec<(Request, Redirect)>, site: &Site) {
         for (mut request, redirect) in requests.drain(..) {
             self.on_narrowed(group, redirect.end, site.routing.ring().cluster());
-            let pause_ms = if request.needs.add(redirect.need) { 0 } else { AGAIN_MS };
+            let pause_ms = if request.needs.add(redirect.need) { 0 } else { RETRY_MS };
             self.redirected.push((site.now.time.plus_ms(pause_ms), request));
         }
     }
@@ -115,7 +115,7 @@ impl Groups {
         };
         if (call.options.by_key || active(Mutant::OrderIgnored))
             && let Some(map) = self.router.map(request.bucket)
-            && self.objection(&request, deadline, site).is_none()
+            && self.refusal_of(&request, deadline, site).is_none()
             && let parts = map.divide(&self.settings.languages, &request.job)
             && parts.len() > 1
         {
@@ -134,14 +134,14 @@ impl Groups {
     }
 
     fn route(&mut self, mut request: Request, deadline: Time, site: &mut Site) {
-        if let Some(cause) = self.objection(&request, deadline, site) {
+        if let Some(cause) = self.refusal_of(&request, deadline, site) {
             return calls::refuse(request.origin, cause, site);
         }
         let Some(map) = self.router.map(request.bucket) else {
             return self.begin(GroupId::of(request.bucket), request, site);
         };
         if request.job.language() == FEED_LANGUAGE {
-            return self.begin_routine(request, site);
+            return self.begin_task(request, site);
         }
         match map.route(&self.settings.languages, &mut request.job, &request.needs) {
             Route::Group(group) => self.begin(GroupId(group), request, site),
@@ -149,14 +149,14 @@ impl Groups {
                 let group = map.first_group(|group| has_majority(GroupId(group), site));
                 self.begin(GroupId(group), request, site);
             }
-            Route::Transaction => self.begin_routine(request, site),
+            Route::Transaction => self.begin_task(request, site),
         }
     }
 
-    fn objection(&self, request: &Request, deadline: Time, site: &Site) -> Option<Cause> {
+    fn refusal_of(&self, request: &Request, deadline: Time, site: &Site) -> Option<Cause> {
         let bytes_max = self.job_limits(site).job_bytes;
         Some(match site.catalog.bucket(request.bucket) {
-            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, request.job.language(), site) => cause,
+            Some(bucket) if let Some(cause) = self.language_mismatch(bucket, request.job.language(), site) => cause,
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
                 let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
                 Cause::NotEnoughReplicas { needed, answered, n }
@@ -177,7 +177,7 @@ impl Groups {
     }
 
     /// Why a job in this language can't run in the bucket.
-    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
+    fn language_mismatch(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
         let name = &bucket.name;
         if language == FEED_LANGUAGE {
             let text = "watches and backups can be used once all nodes are upgraded";
@@ -220,11 +220,11 @@ impl Groups {
         let mut waiting = self.router.redirected.iter();
         if let Some(&id) = self.index.blocking.get(&request) {
             self.with(id, site, |group, site| group.abandon(request, site));
-        } else if let Some(place) = waiting.position(|(_, other)| other.origin == origin && other.may_block()) {
-            self.router.redirected.remove(place);
+        } else if let Some(position) = waiting.position(|(_, other)| other.origin == origin && other.may_block()) {
+            self.router.redirected.remove(position);
             calls::finish(origin, calls::given_up(), site);
         } else {
-            self.routines.abandon(request, site);
+            self.tasks.abandon(request, site);
         }
     }
 }

@@ -13,9 +13,9 @@ use crate::cluster::group_view::Oversize;
 use crate::cluster::{Cluster, Command};
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::multi_raft::Groups;
-use crate::consistent::multi_raft::coordinator_tasks::Chore;
+use crate::consistent::multi_raft::coordinator_tasks::BackgroundTask;
 use crate::consistent::placement::part_of;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::model::bucket::{POOL_ID, language_of};
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
@@ -33,7 +33,7 @@ const REORDER_MS: u64 = 2_000;
 
 #[derive(Debug)]
 pub(crate) struct Splits {
-    pub look_at: Time,
+    pub check_at: Time,
     /// No split that a rescue has lost is ordered again before then.
     reorder_at: Time,
     measured: BTreeMap<GroupId, Measurement>,
@@ -67,7 +67,7 @@ impl Measurement {
 impl Default for Splits {
     fn default() -> Self {
         Self {
-            look_at: Time::NEVER,
+            check_at: Time::NEVER,
             reorder_at: Time(0),
             measured: BTreeMap::new(),
         }
@@ -79,7 +79,7 @@ impl Splits {
         let cluster = site.routing.ring().cluster();
         self.measured.retain(|group, _| cluster.slot_group(*group).is_some());
         let has_work = cluster.slot_groups().next().is_some() || cluster.wanted_by(POOL_ID).is_some();
-        self.look_at = if has_work { site.now.time } else { Time::NEVER };
+        self.check_at = if has_work { site.now.time } else { Time::NEVER };
     }
 
     pub(crate) fn on_median(&mut self, group: GroupId) {
@@ -102,13 +102,13 @@ impl Groups {
         why.filter(|_| bytes > self.settings.group_bytes_max)
     }
 
-    pub(super) fn look_after_splits(&mut self, site: &mut Site) {
+    pub(super) fn check_splits(&mut self, site: &mut Site) {
         let now = site.now.time;
-        if now < self.splits.look_at {
+        if now < self.splits.check_at {
             return;
         }
-        self.splits.look_at = now.next_multiple_of_ms(HEARTBEAT_MS);
-        self.resume_if_circumstances_change(site);
+        self.splits.check_at = now.next_multiple_of_ms(HEARTBEAT_MS);
+        self.resume_if_conditions_change(site);
         self.report_quiescence(site);
         self.split_pool_if_large(site);
         self.order_lost_splits(site);
@@ -117,13 +117,13 @@ impl Groups {
             let member = self.groups.get_mut(&id).and_then(|group| group.member.as_mut());
             if let Some(GroupMember {
                 service: Some(service),
-                journal,
+                raft_log,
                 ..
             }) = member
             {
                 let is_replicated = service
                     .filled_at
-                    .is_some_and(|index| is_at_all_replicas(index, journal, site));
+                    .is_some_and(|index| is_at_all_replicas(index, raft_log, site));
                 let database = &mut service.database;
                 database.set_replicated(is_replicated);
                 let own_bytes = database
@@ -143,11 +143,11 @@ impl Groups {
             .filter(|(parent, ..)| self.term_led_in(*parent).is_some() || is_founder(*parent));
         let own = Vec::from_iter(own.filter_map(|split| Some((cluster.bucket_of(split.0)?, *split))));
         for (bucket, (parent, child, first)) in own {
-            let split = |map, moment| Routine::split(map, moment, parent.0, child.0, first);
-            self.begin_chore(Chore::Split(parent, child), bucket, site, split);
+            let split = |map, context| Routine::split(map, context, parent.0, child.0, first);
+            self.begin_background_task(BackgroundTask::Split(parent, child), bucket, site, split);
         }
-        for (id, bucket, errands, bytes) in led {
-            self.run_errands(id, bucket, errands, site);
+        for (id, bucket, actions, bytes) in led {
+            self.begin_recovery_actions(id, bucket, actions, site);
             if let Some(bytes) =
                 bytes.filter(|_| splits.iter().all(|(parent, child, _)| ![*parent, *child].contains(&id)))
             {
@@ -156,18 +156,18 @@ impl Groups {
         }
     }
 
-    fn run_errands(&mut self, id: GroupId, bucket: BucketId, errands: Vec<Errand>, site: &mut Site) {
-        for errand in errands {
+    fn begin_recovery_actions(&mut self, id: GroupId, bucket: BucketId, actions: Vec<Errand>, site: &mut Site) {
+        for action in actions {
             let cluster = site.routing.ring().cluster();
-            let errand = without_lost_groups(errand, cluster);
+            let action = without_lost_groups(action, cluster);
             let is_founded =
                 |child: &GroupId| cluster.bucket_of(*child) == Some(bucket) && cluster.descriptor(*child).is_some();
             let children = cluster.splits().map(|(_, child, _)| child).filter(is_founded);
             let children = Vec::from_iter(children.map(|child| child.0));
-            let chore = Chore::Errand(id, errand.clone());
+            let background = BackgroundTask::Recovery(id, action.clone());
             let languages = self.settings.languages.only(language_of(bucket));
-            self.begin_chore(chore, bucket, site, |map, moment| {
-                Routine::errand(map, moment, languages, (id.0, children), errand)
+            self.begin_background_task(background, bucket, site, |map, context| {
+                Routine::errand(map, context, languages, (id.0, children), action)
             });
         }
     }
@@ -226,7 +226,7 @@ impl Groups {
         let is_restored = site.catalog.bucket(bucket).is_some_and(|bucket| bucket.is_hidden);
         // Measuring reads all its records, which is in vain if the cluster would refuse the split.
         let may_split = !is_restored && cluster.has_room_for_split(bucket);
-        if (bytes > bytes_max || has_few) && may_split && !self.routines.is_doing(&Chore::Measure(id)) {
+        if (bytes > bytes_max || has_few) && may_split && !self.tasks.is_doing(&BackgroundTask::Measure(id)) {
             // The operator goes on being told the last reason while the group is measured again.
             let why = self.splits.measured.get(&id).and_then(|last| last.why);
             let measurement = Measurement {
@@ -237,26 +237,26 @@ impl Groups {
                 had_size: has_size,
             };
             self.splits.measured.insert(id, measurement);
-            self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {
-                Routine::measure(map, moment, id.0)
+            self.begin_background_task(BackgroundTask::Measure(id), bucket, site, |map, context| {
+                Routine::measure(map, context, id.0)
             });
         }
     }
 }
 
 /// At a leader: true if every node from which a rescue might found the group anew has this entry, with all records.
-fn is_at_all_replicas(index: u64, journal: &Journal, site: &Site) -> bool {
-    let Some(part) = part_of(journal.group, site) else {
+fn is_at_all_replicas(index: u64, raft_log: &RaftLog, site: &Site) -> bool {
+    let Some(part) = part_of(raft_log.group, site) else {
         return false;
     };
-    let voters = journal.raft.voters().iter().map(|voter| voter.node);
+    let voters = raft_log.raft.voters().iter().map(|voter| voter.node);
     let mut nodes = voters.chain(part.replicas.iter().copied()).chain(part.next_replicas());
-    nodes.all(|node| site.routing.ring().cluster().was_removed(node) || journal.raft.is_held_at(node, index))
+    nodes.all(|node| site.routing.ring().cluster().was_removed(node) || raft_log.raft.is_held_at(node, index))
 }
 
 /// A group that a rescue of the cluster group has lost will never answer.
-fn without_lost_groups(errand: Errand, cluster: &Cluster) -> Errand {
-    match errand {
+fn without_lost_groups(action: Errand, cluster: &Cluster) -> Errand {
+    match action {
         Errand::Ask { txn, home } if cluster.has_lost(GroupId(home)) => Errand::Abort(txn),
         Errand::Tell { txn, mut others } => {
             others.retain(|other| !cluster.has_lost(GroupId(*other)));

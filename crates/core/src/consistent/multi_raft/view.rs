@@ -49,12 +49,12 @@ impl Groups {
 
     /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most
     /// groups are sound.
-    pub(crate) fn unsound_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
-        let is_sound = |GroupMember { journal, .. }: &GroupMember| {
-            journal.lack.is_none() && journal.raft.voters().contains(&journal.member_id())
+    pub(crate) fn unhealthy_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
+        let is_healthy = |GroupMember { raft_log, .. }: &GroupMember| {
+            raft_log.lack.is_none() && raft_log.raft.voters().contains(&raft_log.member_id())
         };
-        let unsound = (self.groups.iter()).filter(move |(_, group)| !group.member.as_ref().is_some_and(is_sound));
-        unsound.filter_map(|(id, _)| Some(self.view(site.routing.ring().cluster().bucket_of(*id)?, *id, site)))
+        let unhealthy = (self.groups.iter()).filter(move |(_, group)| !group.member.as_ref().is_some_and(is_healthy));
+        unhealthy.filter_map(|(id, _)| Some(self.view(site.routing.ring().cluster().bucket_of(*id)?, *id, site)))
     }
 
     fn view(&self, bucket: BucketId, id: GroupId, site: &Site) -> GroupView {
@@ -63,9 +63,11 @@ impl Groups {
         let member = group.and_then(|group| group.member.as_ref());
         let service = member.and_then(|member| member.service.as_ref());
         let own = member
-            .map(|member| member.journal.raft.voters())
+            .map(|member| member.raft_log.raft.voters())
             .filter(|voters| !voters.is_empty());
-        let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
+        let voters = own
+            .or(group.map(|group| group.status_poll.voters()))
+            .unwrap_or_default();
         let database = service.map(|service| &service.database);
         let bytes = database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.kept_bytes())));
         GroupView {
@@ -94,24 +96,24 @@ impl Groups {
 fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
     let (_, _, leader) = group.leader(site)?;
     let lacks = match &group.member {
-        Some(member) if leader == site.id => member.journal.lack.is_some(),
-        Some(_) | None => group.census.leads_in_vain(leader, site.now.time),
+        Some(member) if leader == site.id => member.raft_log.lack.is_some(),
+        Some(_) | None => group.status_poll.leads_without_records(leader, site.now.time),
     };
     (!lacks).then_some(leader)
 }
 
-fn member_view(GroupMember { journal, .. }: &GroupMember) -> MemberView {
+fn member_view(GroupMember { raft_log, .. }: &GroupMember) -> MemberView {
     MemberView {
-        era: journal.era,
-        term: journal.raft.term(),
-        last: journal.raft.last().index,
-        committed: journal.raft.committed(),
-        applied: journal.touched(),
-        stored: journal.stored(),
-        is_caught_up: journal.lack.is_none(),
-        is_voter: journal.raft.voters().contains(&journal.member_id()),
-        is_leading: journal.is_leading(),
-        is_quiescent: journal.raft.is_quiescent(),
-        log_bytes: journal.raft.bytes(),
+        era: raft_log.era,
+        term: raft_log.raft.term(),
+        last: raft_log.raft.last().index,
+        committed: raft_log.raft.committed(),
+        applied: raft_log.touched(),
+        stored: raft_log.stored(),
+        is_caught_up: raft_log.lack.is_none(),
+        is_voter: raft_log.raft.voters().contains(&raft_log.member_id()),
+        is_leading: raft_log.is_leading(),
+        is_quiescent: raft_log.raft.is_quiescent(),
+        log_bytes: raft_log.raft.bytes(),
     }
 }

@@ -1,6 +1,6 @@
 //! Applies committed entries to the state machine: the records of several entries go to the store as one batch.
 
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
 use crate::raft::Content;
 use crate::site::Site;
@@ -8,7 +8,7 @@ use crate::site::Site;
 /// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
 const APPLY_BYTES: u64 = 256 << 10;
 
-impl Journal {
+impl RaftLog {
     /// The last entry of the next commit.
     pub(super) fn next_to_apply(&self) -> u64 {
         let committed = self.raft.committed().min(self.last);

@@ -4,11 +4,11 @@
 use crate::base::limits::GROUP_LOG_DISK_PARTS;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::budget::Held;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::raft_log::lack::Lack;
 use crate::site::Site;
 
-impl Journal {
+impl RaftLog {
     /// What the log holds in memory.
     pub(crate) fn held(&self) -> Held {
         let (raft, committed) = (&self.raft, self.raft.committed());
@@ -26,7 +26,7 @@ impl Journal {
     }
 
     /// True if a follower wants no further entries for now.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(super) fn is_over_budget(&self) -> bool {
         let held = self.held();
         // Only the end of the snapshot transfer shortens the log. Finishing it may take the entries that its pages
         // reflect, and a term's first one.
@@ -39,7 +39,7 @@ impl Journal {
     /// True if a follower has turned entries down because of what other groups hold.
     pub(crate) fn is_starved(&self) -> bool {
         let (budget, unstored) = (self.share.for_entries(), self.held().unstored);
-        self.said_crowded && budget.is_little(unstored) && budget.is_full(unstored)
+        self.reported_over_budget && budget.is_little(unstored) && budget.is_full(unstored)
     }
 
     /// Frees memory beyond the log's share, and asks for entries again once the budget allows.
@@ -48,9 +48,9 @@ impl Journal {
         if self.raft.bytes() > self.share.log_bytes_max() || self.share.is_long(self.raft.unloaded_bytes()) {
             self.trim();
         }
-        if self.is_crowded() {
+        if self.is_over_budget() {
             self.apply_now(site);
-        } else if std::mem::take(&mut self.said_crowded) {
+        } else if std::mem::take(&mut self.reported_over_budget) {
             self.act(site, |raft, _, out| raft.acknowledge(out));
         }
     }

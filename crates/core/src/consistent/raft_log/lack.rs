@@ -7,7 +7,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::Token;
 use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{Packed, structs};
-use crate::consistent::raft_log::{Awaited, Journal, TIME_MS_MAX};
+use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX};
 use crate::consistent::records;
 use crate::raft::{Effect, Start};
 use crate::site::Site;
@@ -30,7 +30,7 @@ structs! {
     Lack { start end next upto is_refill }
 }
 
-impl Journal {
+impl RaftLog {
     /// The leader's log does not continue this one. Restarts this log, and marks all records as lacking.
     pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
         let (mut effects, unstored) = (Vec::new(), self.raft.bytes_between(self.stored, self.last));

@@ -3,7 +3,7 @@
 
 use crate::base::id::Token;
 use crate::base::time::Time;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::model::storage::{StoreOp, StoreReply};
 use crate::raft::{Entry, HEARTBEAT_MS};
 use crate::site::Site;
@@ -18,12 +18,12 @@ pub(crate) struct Loader {
 
 impl Loader {
     /// Asks the store for the entries that a member is to get next.
-    pub(crate) fn go_on(&mut self, journal: &Journal, site: &mut Site) {
+    pub(crate) fn advance(&mut self, raft_log: &RaftLog, site: &mut Site) {
         if self.reading.is_none()
             && self.next_at <= site.now.time
-            && let Some((after, upto)) = journal.raft.to_load()
+            && let Some((after, upto)) = raft_log.raft.to_load()
         {
-            let group = journal.group;
+            let group = raft_log.group;
             self.reading = Some((site.ask_store(StoreOp::ReadLog { group, after, upto }), after));
         }
     }
@@ -34,15 +34,15 @@ impl Loader {
     }
 
     /// The store has answered.
-    pub(crate) fn on_stored(&mut self, reply: StoreReply, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, raft_log: &mut RaftLog, site: &mut Site) {
         let Some((_, after)) = self.reading.take() else { return };
         let entries = match reply {
             StoreReply::Entries(entries) => entries.iter().map_while(Entry::from_bytes).collect(),
             _ => Vec::new(),
         };
-        if !journal.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
+        if !raft_log.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
             // An unreadable entry is trimmed as soon as possible, and the member gets a snapshot transfer instead.
-            journal.unreadable = journal.unreadable.max(after + 1);
+            raft_log.unreadable = raft_log.unreadable.max(after + 1);
             self.next_at = site.now.time.plus_ms(HEARTBEAT_MS);
         }
     }

@@ -23,7 +23,7 @@ use crate::base::time::Time;
 use crate::consistent::budget::Share;
 use crate::consistent::placement::bucket_of;
 use crate::consistent::raft_log::lack::Lack;
-use crate::consistent::sending::say;
+use crate::consistent::sending::send_about_group;
 use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
@@ -42,7 +42,7 @@ const TIME_MS_MAX: u64 = 1 << 48;
 
 /// What the head of the log holds.
 #[derive(Debug)]
-struct Notes {
+struct StoredHead {
     head: Bytes,
     member_since_boot: u64,
     era: u64,
@@ -52,7 +52,7 @@ struct Notes {
 }
 
 structs! {
-    Notes { head member_since_boot era applied time_ms lack }
+    StoredHead { head member_since_boot era applied time_ms lack }
 }
 
 /// What follows when the store has answered.
@@ -64,7 +64,7 @@ enum Awaited {
 }
 
 #[derive(Debug)]
-pub(crate) struct Journal {
+pub(crate) struct RaftLog {
     pub group: GroupId,
     /// The group descriptor under which the log is kept; 0 before there is one.
     pub era: u64,
@@ -87,7 +87,7 @@ pub(crate) struct Journal {
     /// How many records it has applied since the node's start.
     pub applied_records: u64,
     /// The leader was told that there is no memory for entries.
-    said_crowded: bool,
+    reported_over_budget: bool,
     /// When it last stopped being quiescent.
     pub resumed_at: Time,
     /// Raft effects for the member to handle.
@@ -118,7 +118,7 @@ pub(crate) struct Journal {
     unannounced_since: Time,
 }
 
-impl Journal {
+impl RaftLog {
     /// An empty log with a new member id.
     pub(crate) fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
         let head = Head {
@@ -127,16 +127,16 @@ impl Journal {
             committed: 0,
             start: Start::default(),
         };
-        let mut journal = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
-        journal.era = era;
-        journal.write(Awaited::MemberId, &[], site);
-        journal
+        let mut raft_log = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
+        raft_log.era = era;
+        raft_log.write(Awaited::MemberId, &[], site);
+        raft_log
     }
 
     /// The log as the disk has it; `None` if it does not go on.
     pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
         let (notes, head, entries) = read(log)?;
-        let mut journal = Self {
+        let mut raft_log = Self {
             era: notes.era,
             member_since_boot: notes.member_since_boot.min(site.incarnation),
             lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
@@ -146,9 +146,9 @@ impl Journal {
             clock: (notes.time_ms, site.now.time),
             ..Self::of(group, head, entries, site)?
         };
-        journal.raft.unload(notes.applied, journal.head.start.at.index);
-        journal.tell_lack(site);
-        Some(journal)
+        raft_log.raft.unload(notes.applied, raft_log.head.start.at.index);
+        raft_log.tell_lack(site);
+        Some(raft_log)
     }
 
     fn of(group: GroupId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
@@ -167,7 +167,7 @@ impl Journal {
             share: Share::default(),
             unreadable: 0,
             applied_records: 0,
-            said_crowded: false,
+            reported_over_budget: false,
             resumed_at: Time(0),
             news: Vec::new(),
             head,
@@ -192,17 +192,17 @@ impl Journal {
         // A rescue takes the records as they are: there are no others.
         (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
         let content = Content::Voters(voters);
-        self.begin_anew(&[Entry { term, content }], site);
+        self.restart_raft(&[Entry { term, content }], site);
     }
 
     /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised
     /// nothing.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
         (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
-        self.begin_anew(&[], site);
+        self.restart_raft(&[], site);
     }
 
-    fn begin_anew(&mut self, more: &[Entry], site: &mut Site) {
+    fn restart_raft(&mut self, more: &[Entry], site: &mut Site) {
         let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
         let entries = entries.chain(more).cloned().collect();
         let unloaded = self.raft.unloaded();
@@ -315,7 +315,7 @@ impl Journal {
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
                     let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
-                    say(&[to], self.group, message, site);
+                    send_about_group(&[to], self.group, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
                     self.clock = (site.now.wall.0, site.now.time)
@@ -332,14 +332,14 @@ impl Journal {
     }
 
     fn header(&mut self, site: &Site) -> Header {
-        self.said_crowded = self.is_crowded();
+        self.reported_over_budget = self.is_over_budget();
         Header {
             era: self.era,
             time_ms: self.time_ms(site.now.time),
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
-            is_full: site.health.space == DiskSpace::Gone || self.said_crowded,
+            is_full: site.health.space == DiskSpace::Gone || self.reported_over_budget,
         }
     }
 
@@ -353,7 +353,7 @@ impl Journal {
         self.write(Awaited::Save(save.number), &save.entries, site);
     }
 
-    /// When `apply_announced` or `go_on` is due.
+    /// When `apply_announced` or `advance` is due.
     pub(crate) fn due(&self) -> Time {
         if !self.is_member {
             Time::NEVER
@@ -390,7 +390,7 @@ impl Journal {
 
     /// True if committed entries have waited too long for their commit, or take too much memory.
     pub(crate) fn is_overdue(&self, now: Time) -> bool {
-        now >= self.write_at() || self.is_crowded()
+        now >= self.write_at() || self.is_over_budget()
     }
 
     /// Entries that have waited long enough get their commit before the next read.
@@ -411,7 +411,7 @@ impl Journal {
     }
 
     /// Does what waits for time.
-    pub(crate) fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn advance(&mut self, site: &mut Site) {
         if site.now.time >= self.save_time_at() {
             self.save_time(site);
         }
@@ -448,7 +448,7 @@ impl Journal {
         };
         self.head.committed = self.head.committed.max(upto);
         self.trim();
-        let notes = Notes {
+        let notes = StoredHead {
             head: self.head.to_bytes(),
             member_since_boot: self.member_since_boot,
             era: self.era,
@@ -522,11 +522,11 @@ pub(crate) fn can_read(log: &GroupLog) -> bool {
 
 /// The last entry that is in the records for certain.
 pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
-    packed::from_bytes(VERSION, &log.head).map(|notes: Notes| notes.applied)
+    packed::from_bytes(VERSION, &log.head).map(|notes: StoredHead| notes.applied)
 }
 
-fn read(log: &GroupLog) -> Option<(Notes, Head, Vec<Entry>)> {
-    let notes: Notes = packed::from_bytes(VERSION, &log.head)?;
+fn read(log: &GroupLog) -> Option<(StoredHead, Head, Vec<Entry>)> {
+    let notes: StoredHead = packed::from_bytes(VERSION, &log.head)?;
     let head = Head::from_bytes(&notes.head)?;
     let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
     Some((notes, head, entries))

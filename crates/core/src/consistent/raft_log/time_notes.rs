@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::raft_log::{Awaited, Journal};
+use crate::consistent::raft_log::{Awaited, RaftLog};
 use crate::site::Site;
 
 /// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
@@ -14,14 +14,14 @@ const NOTE_TIME_MS: u64 = 10_000;
 /// The same in a quiescent group. Its members save the time by themselves meanwhile, and it resumes if one goes away.
 pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
 
-impl Journal {
+impl RaftLog {
     pub(super) fn note_time_at(&self) -> Time {
         if !self.may_note_time() {
             Time::NEVER
         } else if self.raft.is_quiescent() {
-            shared_moment(self.written_at.plus_ms(QUIESCENT_NOTE_TIME_MS))
+            shared_write_time(self.written_at.plus_ms(QUIESCENT_NOTE_TIME_MS))
         } else {
-            shared_moment(self.written_at.plus_ms(NOTE_TIME_MS))
+            shared_write_time(self.written_at.plus_ms(NOTE_TIME_MS))
         }
     }
 
@@ -40,7 +40,7 @@ impl Journal {
 
     pub(super) fn save_time_at(&self) -> Time {
         if self.raft.is_quiescent() && self.is_fit && !active(Mutant::QuiescentTimeUnsaved) {
-            shared_moment(self.written_at.max(self.time_saved_at).plus_ms(NOTE_TIME_MS))
+            shared_write_time(self.written_at.max(self.time_saved_at).plus_ms(NOTE_TIME_MS))
         } else {
             Time::NEVER
         }
@@ -55,7 +55,7 @@ impl Journal {
 }
 
 /// The last moment up to `latest` at which idle groups write. They share their syncs.
-fn shared_moment(latest: Time) -> Time {
+fn shared_write_time(latest: Time) -> Time {
     let step_us = NOTE_TIME_MS * 1_000 / 4;
     Time(latest.0 - latest.0 % step_us)
 }

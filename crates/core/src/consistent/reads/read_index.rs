@@ -4,7 +4,7 @@
 //! until a majority has acknowledged that heartbeat and all earlier entries are committed (`leader/service.rs`). So no
 //! other leader can have committed a write before the read ran. All reads of a round share one heartbeat.
 
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::site::Site;
 
 /// The heartbeats by which a leader proves, during one term, that it still leads.
@@ -16,8 +16,8 @@ pub(crate) struct ReadIndex {
 
 impl ReadIndex {
     /// Sends a heartbeat for the reads that have run so far, and returns its number. The member must be the leader.
-    pub(crate) fn send_heartbeat(journal: &mut Journal, site: &mut Site) -> u64 {
-        let read = journal.act(site, |raft, _, out| raft.read(out));
+    pub(crate) fn send_heartbeat(raft_log: &mut RaftLog, site: &mut Site) -> u64 {
+        let read = raft_log.act(site, |raft, _, out| raft.read(out));
         read.expect("it leads").heartbeat
     }
 

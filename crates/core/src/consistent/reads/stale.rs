@@ -12,8 +12,8 @@ use crate::base::limits::{JOB_MS_MAX, STALE_MS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::calls::Calls;
-use crate::consistent::job_context::{database_of, moment};
-use crate::consistent::raft_log::Journal;
+use crate::consistent::job_context::{database_of, job_context};
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::stalls::Stalls;
 use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
@@ -21,7 +21,7 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::Answered;
 use crate::model::storage::{StoreError, StoreReply};
 use crate::protocol::consistent::Answer;
-use crate::raft::PATIENCE_MS;
+use crate::raft::ELECTION_TIMEOUT_MS;
 use crate::site::Site;
 
 #[derive(Debug)]
@@ -55,8 +55,8 @@ pub(crate) struct StaleReader {
 
 impl StaleReader {
     /// It serves once it has heard a leader.
-    pub(crate) fn new(journal: &mut Journal) -> Self {
-        journal.is_read = false;
+    pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
+        raft_log.is_read = false;
         Self {
             serves_until: Time(0),
             goal: None,
@@ -74,7 +74,7 @@ impl StaleReader {
 
     /// This member leads. It may have lost its majority as long ago as a leader waits before it steps down.
     pub(crate) fn on_own_commit(&mut self, index: u64, now: Time) {
-        self.aim_at(index, now.plus_ms(STALE_MS_MAX - PATIENCE_MS), now);
+        self.aim_at(index, now.plus_ms(STALE_MS_MAX - ELECTION_TIMEOUT_MS), now);
     }
 
     /// This member is quiescent, and so was its leader at this time. Their logs were equal, and all stored.
@@ -91,38 +91,38 @@ impl StaleReader {
     }
 
     /// True if stale reads run here. A leader runs them like all reads.
-    pub(crate) fn serves(&self, journal: &Journal, now: Time) -> bool {
+    pub(crate) fn serves(&self, raft_log: &RaftLog, now: Time) -> bool {
         let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
-        let is_caught_up = journal.lack.is_none() || active(Mutant::StaleWhileLacking);
+        let is_caught_up = raft_log.lack.is_none() || active(Mutant::StaleWhileLacking);
         // Reads hold up the log, so a follower that lags leaves them to the leader.
-        let keeps_up = self.running.is_some() || !journal.is_overdue(now);
-        is_recent && is_caught_up && keeps_up && journal.is_member() && !journal.is_leading()
+        let keeps_up = self.running.is_some() || !raft_log.is_overdue(now);
+        is_recent && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
     }
 
     /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.
     pub(crate) fn run(
         &mut self,
         calls: &mut Calls,
-        journal: &mut Journal,
+        raft_log: &mut RaftLog,
         languages: &Languages,
         n: u8,
         site: &mut Site,
     ) {
         self.stalls.note_awake(site.now.time);
-        if journal.raft.is_quiescent() {
+        if raft_log.raft.is_quiescent() {
             // A leader that resumes sends heartbeats before it knows whether it still has a majority.
             self.stalls.begin();
         }
-        if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
+        if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= raft_log.stored()) {
             self.serves_until = until;
         }
         while self.steps_left > 0 && (self.running.is_some() || calls.next_local().is_some()) {
-            if !self.serves(journal, site.now.time) {
+            if !self.serves(raft_log, site.now.time) {
                 (self.running, self.database) = (None, None);
                 calls.send_local_to_leader();
                 break;
             }
-            if self.running.is_none() && !self.begin(calls, journal, languages, site) {
+            if self.running.is_none() && !self.begin(calls, raft_log, languages, site) {
                 return;
             }
             let (Some(running), Some((_, database))) = (&mut self.running, &mut self.database) else {
@@ -133,7 +133,7 @@ impl StaleReader {
                 State::Getting(..) | State::Scanning(..) => return,
                 State::Failed => {
                     self.give_up(calls);
-                    journal.end_read(site);
+                    raft_log.end_read(site);
                     continue;
                 }
             };
@@ -144,43 +144,43 @@ impl StaleReader {
             self.steps_left -= 1;
             match database.go_on(given) {
                 Step::Get(name) => {
-                    let key = records::key_of(journal.bucket(), &name);
+                    let key = records::key_of(raft_log.bucket(), &name);
                     running.state = State::Getting(records::get(key.clone(), site), key);
                 }
                 Step::Scan(range) => {
                     self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-                    let token = records::scan_names(journal.bucket(), &range, site);
+                    let token = records::scan_names(raft_log.bucket(), &range, site);
                     running.state = State::Scanning(token, range.direction);
                 }
                 Step::Pause => self.steps_left = 0,
                 Step::Done(done) => {
                     self.end(done, calls, n, site);
-                    journal.end_read(site);
+                    raft_log.end_read(site);
                 }
             }
         }
-        if self.running.is_none() && journal.is_read {
-            journal.end_read(site);
+        if self.running.is_none() && raft_log.is_read {
+            raft_log.end_read(site);
         }
     }
 
     /// False if no job can begin now.
-    fn begin(&mut self, calls: &mut Calls, journal: &mut Journal, languages: &Languages, site: &mut Site) -> bool {
-        if !journal.begin_read(site) {
+    fn begin(&mut self, calls: &mut Calls, raft_log: &mut RaftLog, languages: &Languages, site: &mut Site) -> bool {
+        if !raft_log.begin_read(site) {
             return false;
         }
-        let (Some(moment), Some((call, job))) = (moment(journal, site), calls.next_local()) else {
+        let (Some(context), Some((call, job))) = (job_context(raft_log, site), calls.next_local()) else {
             calls.send_local_to_leader();
-            journal.end_read(site);
+            raft_log.end_read(site);
             return false;
         };
-        self.database.take_if(|(index, _)| *index != journal.stored());
-        let open = || (journal.stored(), database_of(journal, languages, site));
-        let moment = Moment {
+        self.database.take_if(|(index, _)| *index != raft_log.stored());
+        let open = || (raft_log.stored(), database_of(raft_log, languages, site));
+        let context = Moment {
             keeps_expired: !active(Mutant::StaleReadExpires),
-            ..moment
+            ..context
         };
-        self.database.get_or_insert_with(open).1.begin(call, job, moment);
+        self.database.get_or_insert_with(open).1.begin(call, job, context);
         self.running = Some(Running {
             call,
             deadline: site.now.time.plus_ms(JOB_MS_MAX),

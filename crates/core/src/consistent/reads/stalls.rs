@@ -2,7 +2,7 @@
 //! deposed without knowing it, so for a while they prove nothing about the present.
 
 use crate::base::time::Time;
-use crate::raft::{HEARTBEAT_MS, PATIENCE_MS};
+use crate::raft::{ELECTION_TIMEOUT_MS, HEARTBEAT_MS};
 
 /// There is an event with each heartbeat. A gap this long is a stall, in milliseconds.
 const STALL_MS: u64 = 1_000;
@@ -27,7 +27,7 @@ impl Stalls {
     /// To be called with each event.
     pub(crate) fn note_awake(&mut self, now: Time) {
         if std::mem::replace(&mut self.awake_at, now).ms_until(now) > STALL_MS {
-            self.doubts_until = now.plus_ms(PATIENCE_MS + HEARTBEAT_MS);
+            self.doubts_until = now.plus_ms(ELECTION_TIMEOUT_MS + HEARTBEAT_MS);
         }
     }
 

@@ -26,19 +26,24 @@ pub(super) fn of(seed: u64, records: &[Record]) -> Bytes {
 
 /// Removes the records that have one of the digests. Answers a bit for each digest, which is set if one had it.
 pub(super) fn remove_known(seed: u64, digests: &[u8], records: &mut Vec<Record>) -> Bytes {
-    let places = BTreeMap::from_iter(digests.chunks_exact(8).zip(0_usize..));
+    let positions = BTreeMap::from_iter(digests.chunks_exact(8).zip(0_usize..));
     let mut bits = vec![0_u8; digests.len().div_ceil(64)];
     records.retain(|record| {
-        let place = places.get(&digest(seed, record)[..]);
-        place.inspect(|place| bits[*place / 8] |= 1 << (*place % 8)).is_none()
+        let position = positions.get(&digest(seed, record)[..]);
+        position
+            .inspect(|position| bits[*position / 8] |= 1 << (*position % 8))
+            .is_none()
     });
     bits.into()
 }
 
 /// Those of the member's own records that the bits name.
 pub(super) fn known(own: Vec<Record>, bits: &[u8]) -> impl Iterator<Item = Record> {
-    let is_set = |place: usize| bits.get(place / 8).is_some_and(|byte| byte >> (place % 8) & 1 == 1);
-    (own.into_iter().enumerate()).filter_map(move |(place, record)| is_set(place).then_some(record))
+    let is_set = |position: usize| {
+        bits.get(position / 8)
+            .is_some_and(|byte| byte >> (position % 8) & 1 == 1)
+    };
+    (own.into_iter().enumerate()).filter_map(move |(position, record)| is_set(position).then_some(record))
 }
 
 #[cfg(test)]

@@ -18,9 +18,9 @@ use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::raft_log::Journal;
+use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
-use crate::consistent::sending::say;
+use crate::consistent::sending::send_about_group;
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
@@ -34,9 +34,9 @@ const LOST_MS: u64 = 2_000;
 /// The pause after an attempt that failed, in milliseconds.
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
-const CROWDED_MS: u64 = 20;
+const OVER_BUDGET_MS: u64 = 20;
 /// A pull waits at most so many milliseconds for the source's pace. Its sender applies no entries meanwhile.
-const GIVE_MS_MAX: u64 = 250;
+const PULL_WAIT_MS_MAX: u64 = 250;
 /// Records that are only compared count so many times less for the pace.
 const EQUAL_SHARE: u64 = 8;
 /// The most records of a page beside busy writers.
@@ -70,7 +70,7 @@ enum State {
 
 /// Another member's pull.
 #[derive(Debug)]
-struct Giving {
+struct ServedPull {
     pull: Pull,
     digests: Bytes,
     /// It waits for this node's pace until then.
@@ -84,8 +84,8 @@ pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
-    pulls: BTreeMap<NodeId, Giving>,
-    /// When the last page was read, and [`Journal::applied_records`] then.
+    pulls: BTreeMap<NodeId, ServedPull>,
+    /// When the last page was read, and [`RaftLog::applied_records`] then.
     last_read: Option<(Time, u64)>,
     page_began_at: Time,
     progress: Progress,
@@ -93,8 +93,8 @@ pub(crate) struct SnapshotTransfer {
 
 impl SnapshotTransfer {
     /// Nothing is under way.
-    pub(crate) fn new(journal: &mut Journal) -> Self {
-        journal.is_paused = false;
+    pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
+        raft_log.is_paused = false;
         Self {
             state: State::Resting { until: Time(0) },
             failures: 0,
@@ -106,36 +106,36 @@ impl SnapshotTransfer {
     }
 
     /// What the journal lacks has changed. A page that is being written is still awaited, since reads may not show it.
-    pub(crate) fn begin_again(&mut self, journal: &mut Journal) {
-        let before = std::mem::replace(self, Self::new(journal));
+    pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
+        let before = std::mem::replace(self, Self::new(raft_log));
         if matches!(before.state, State::Writing(..)) {
             self.state = before.state;
         }
     }
 
     /// Takes the next step, if the journal lacks records.
-    pub(crate) fn go_on(&mut self, journal: &mut Journal, site: &mut Site) {
-        self.give(journal, site);
-        let Some(lack) = &journal.lack else { return };
+    pub(crate) fn advance(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
+        self.serve_pulls(raft_log, site);
+        let Some(lack) = &raft_log.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
-                if journal.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
-                    journal.end_lack(site);
+                if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
+                    raft_log.end_lack(site);
                 }
             }
-            State::Resting { until } if *until <= site.now.time => self.begin_page(journal, site),
-            State::Asked { until, .. } if *until <= site.now.time => self.retry(journal, site),
+            State::Resting { until } if *until <= site.now.time => self.begin_page(raft_log, site),
+            State::Asked { until, .. } if *until <= site.now.time => self.retry(raft_log, site),
             State::Comparing {
                 page,
                 token: token @ None,
                 ..
-            } if journal.stored() == journal.applied() => {
+            } if raft_log.stored() == raft_log.applied() => {
                 let range = (lack.next.clone(), page.end.clone());
                 let records = page
                     .records
                     .len()
                     .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
-                *token = Some(records::scan(journal.bucket(), range, 2 * records as u32, site));
+                *token = Some(records::scan(raft_log.bucket(), range, 2 * records as u32, site));
             }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
             State::Reading(_) | State::Writing(..) => {}
@@ -153,34 +153,34 @@ impl SnapshotTransfer {
     }
 
     /// An estimate.
-    pub(crate) fn records_left(&self, journal: &Journal) -> u64 {
-        let lack = journal.lack.as_ref().filter(|lack| lack.next < lack.end);
+    pub(crate) fn records_left(&self, raft_log: &RaftLog) -> u64 {
+        let lack = raft_log.lack.as_ref().filter(|lack| lack.next < lack.end);
         lack.map_or(0, |_| self.progress.records_left().max(1))
     }
 
-    /// When `go_on` is due.
-    pub(crate) fn due(&self, journal: &Journal) -> Time {
-        let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
+    /// When `advance` is due.
+    pub(crate) fn due(&self, raft_log: &RaftLog) -> Time {
+        let needs_pages = raft_log.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
         let own = match self.state {
             State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
             _ => Time::NEVER,
         };
-        self.pulls.values().filter_map(|giving| giving.due).fold(own, Time::min)
+        self.pulls.values().filter_map(|served| served.due).fold(own, Time::min)
     }
 
-    fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
+    fn begin_page(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace. A few long
         // transfers keep the debt up for hours, so one more begins now and then all the same.
         let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
         let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
         let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
-        if !journal.share.for_pages().admits(0) || must_wait {
-            let until = now.plus_ms(CROWDED_MS);
+        if !raft_log.share.for_pages().admits(0) || must_wait {
+            let until = now.plus_ms(OVER_BUDGET_MS);
             self.state = State::Resting { until };
             return;
         }
-        journal.apply_now(site);
-        if journal.applied() < journal.raft.committed() {
+        raft_log.apply_now(site);
+        if raft_log.applied() < raft_log.raft.committed() {
             return;
         }
         self.page_began_at = now;
@@ -188,41 +188,41 @@ impl SnapshotTransfer {
             site.snapshot_began_at = now;
         }
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
-        match journal.lack.as_ref().filter(|_| may_compare) {
+        match raft_log.lack.as_ref().filter(|_| may_compare) {
             Some(lack) => {
                 let range = (lack.next.clone(), lack.end.clone());
-                let records_max = page_records(&mut self.last_read, journal, site);
-                self.state = State::Reading(records::scan(journal.bucket(), range, records_max, site));
+                let records_max = page_records(&mut self.last_read, raft_log, site);
+                self.state = State::Reading(records::scan(raft_log.bucket(), range, records_max, site));
             }
-            None => self.ask(None, journal, site),
+            None => self.ask(None, raft_log, site),
         }
     }
 
     /// `own` is the next page of the member's own records, however old.
-    fn ask(&mut self, own: Option<ScanPage>, journal: &mut Journal, site: &mut Site) {
+    fn ask(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
         let own = own.filter(|page| !page.records.is_empty());
         let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
-        let voters = journal.raft.voters().iter().map(|member_id| member_id.node);
+        let voters = raft_log.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
-        let can_go_on = !sources.is_empty() && site.health.space != DiskSpace::Gone;
-        let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {
-            return self.retry(journal, site);
+        let can_pull = !sources.is_empty() && site.health.space != DiskSpace::Gone;
+        let Some(lack) = raft_log.lack.as_ref().filter(|_| can_pull) else {
+            return self.retry(raft_log, site);
         };
         let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
         let pull = Pull {
-            era: journal.era,
+            era: raft_log.era,
             nonce,
             start: lack.next.clone(),
             end: own_end.unwrap_or_else(|| lack.end.clone()),
-            at_least: journal.applied(),
+            at_least: raft_log.applied(),
         };
         let message = match own.is_empty() {
             true => GroupMessage::Pull(pull),
             false => GroupMessage::Compare(pull, digests::of(nonce, &own)),
         };
         let source = sources[self.failures % sources.len()];
-        say(&[source], journal.group, message, site);
-        journal.is_paused = !active(Mutant::AppliesDuringPull);
+        send_about_group(&[source], raft_log.group, message, site);
+        raft_log.is_paused = !active(Mutant::AppliesDuringPull);
         self.state = State::Asked {
             source,
             nonce,
@@ -248,60 +248,67 @@ impl SnapshotTransfer {
         }
     }
 
-    fn retry(&mut self, journal: &mut Journal, site: &Site) {
+    fn retry(&mut self, raft_log: &mut RaftLog, site: &Site) {
         self.failures += 1;
         let until = site.now.time.plus_ms(RETRY_MS);
-        (self.state, journal.is_paused) = (State::Resting { until }, false);
+        (self.state, raft_log.is_paused) = (State::Resting { until }, false);
     }
 
     /// Another member requests a page. Records that this one lacks are never sent.
-    pub(crate) fn on_pull(&mut self, from: NodeId, mut pull: Pull, digests: Bytes, journal: &Journal, site: &mut Site) {
-        if let Some(lack) = journal
+    pub(crate) fn on_pull(
+        &mut self,
+        from: NodeId,
+        mut pull: Pull,
+        digests: Bytes,
+        raft_log: &RaftLog,
+        site: &mut Site,
+    ) {
+        if let Some(lack) = raft_log
             .lack
             .as_ref()
             .filter(|lack| pull.start < lack.end && !active(Mutant::GivesWhatItLacks))
         {
             pull.end = pull.end.min(lack.start.clone());
         }
-        let (first, end) = records::bounds(journal.bucket());
-        let is_sound = first <= pull.start
+        let (first, end) = records::bounds(raft_log.bucket());
+        let is_valid = first <= pull.start
             && pull.start < pull.end
             && pull.end <= end
             && is_short(&pull.start)
             && is_short(&pull.end)
             && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
-        let is_reading = self.pulls.get(&from).is_some_and(|giving| giving.reading.is_some());
-        if is_sound && pull.era == journal.era && !is_reading {
-            let giving = Giving {
+        let is_reading = self.pulls.get(&from).is_some_and(|served| served.reading.is_some());
+        if is_valid && pull.era == raft_log.era && !is_reading {
+            let served = ServedPull {
                 pull,
                 digests,
                 due: Some(site.snapshots_given_until).filter(|_| !active(Mutant::SnapshotSourceNotSpared)),
                 reading: None,
             };
-            self.pulls.insert(from, giving);
+            self.pulls.insert(from, served);
         } else {
-            say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
+            send_about_group(&[from], raft_log.group, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
-    fn give(&mut self, journal: &mut Journal, site: &mut Site) {
+    fn serve_pulls(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         let now = site.now.time;
-        for giving in self.pulls.values_mut() {
-            giving.due.take_if(|due| *due <= now);
-            if giving.due.is_some() || giving.reading.is_some() {
+        for served in self.pulls.values_mut() {
+            served.due.take_if(|due| *due <= now);
+            if served.due.is_some() || served.reading.is_some() {
                 continue;
             }
-            let Giving {
+            let ServedPull {
                 pull, digests, reading, ..
-            } = giving;
-            if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
+            } = served;
+            if raft_log.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 // The asking member has chosen a range for the records of which it sends digests.
-                let records_max = page_records(&mut self.last_read, journal, site);
+                let records_max = page_records(&mut self.last_read, raft_log, site);
                 let records_max = records_max.max(digests.len() as u32 / 8);
-                *reading = Some((records::scan(journal.bucket(), range, records_max, site), now));
-            } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
-                journal.apply_now(site);
+                *reading = Some((records::scan(raft_log.bucket(), range, records_max, site), now));
+            } else if (raft_log.applied() + 1..=raft_log.raft.committed()).contains(&pull.at_least) {
+                raft_log.apply_now(site);
             }
         }
     }
@@ -312,10 +319,10 @@ impl SnapshotTransfer {
         answered: u64,
         page: Option<Pulled>,
         bits: &[u8],
-        journal: &mut Journal,
+        raft_log: &mut RaftLog,
         site: &Site,
     ) {
-        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &journal.lack) else {
+        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &raft_log.lack) else {
             return;
         };
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
@@ -333,7 +340,7 @@ impl SnapshotTransfer {
                     token: None,
                 };
             }
-            None => self.retry(journal, site),
+            None => self.retry(raft_log, site),
         }
     }
 
@@ -342,16 +349,16 @@ impl SnapshotTransfer {
         &mut self,
         token: Token,
         reply: StoreReply,
-        journal: &mut Journal,
+        raft_log: &mut RaftLog,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        let is_read = |giving: &Giving| giving.reading.is_some_and(|(asked, _)| asked == token);
-        if let Some((to, giving)) = self.pulls.extract_if(.., |_, giving| is_read(giving)).next() {
-            let Giving {
+        let is_read = |served: &ServedPull| served.reading.is_some_and(|(asked, _)| asked == token);
+        if let Some((to, served)) = self.pulls.extract_if(.., |_, served| is_read(served)).next() {
+            let ServedPull {
                 pull, digests, reading, ..
-            } = giving;
+            } = served;
             // Damaged records of the only replica are lost. The rest must still be replicated.
-            let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
+            let is_given = |page: &ScanPage| page.damaged.is_empty() || !raft_log.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
             page.iter()
                 .flat_map(|page| &page.damaged)
@@ -359,10 +366,10 @@ impl SnapshotTransfer {
             let page = page.map(|page| Pulled {
                 records: records::of_page(&page),
                 end: page.next.unwrap_or(pull.end),
-                at_most: journal.touched(),
+                at_most: raft_log.touched(),
             });
             if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
-                pay_for_giving(length_of(&page.records), began_at, site);
+                pay_for_serving(length_of(&page.records), began_at, site);
             }
             let message = match page {
                 Some(mut page) if !digests.is_empty() => {
@@ -371,18 +378,18 @@ impl SnapshotTransfer {
                 }
                 page => GroupMessage::Pulled(pull.nonce, page),
             };
-            say(&[to], journal.group, message, site);
+            send_about_group(&[to], raft_log.group, message, site);
             return None;
         }
         match &self.state {
-            State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), journal, site),
+            State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), raft_log, site),
             State::Comparing {
                 page,
                 sent,
                 token: asked,
             } if *asked == Some(token) => match records::page_in(reply, site) {
-                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, journal, site),
-                None => self.retry(journal, site),
+                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, raft_log, site),
+                None => self.retry(raft_log, site),
             },
             State::Writing(asked, until, _) if *asked == token => {
                 if reply != StoreReply::Done {
@@ -397,11 +404,11 @@ impl SnapshotTransfer {
 }
 
 /// All groups of a source share the rate that its clients leave. An operator's ceiling is for the member that pulls.
-/// No pull waits longer than [`GIVE_MS_MAX`], so each group gets a page in that time, even beyond the rate.
-fn pay_for_giving(bytes: u64, began_at: Time, site: &mut Site) {
+/// No pull waits longer than [`PULL_WAIT_MS_MAX`], so each group gets a page in that time, even beyond the rate.
+fn pay_for_serving(bytes: u64, began_at: Time, site: &mut Site) {
     let pause_us = microseconds_at(site.background.transfers.share(), bytes);
     let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
-    site.snapshots_given_until = until.min(site.now.time.plus_ms(GIVE_MS_MAX));
+    site.snapshots_given_until = until.min(site.now.time.plus_ms(PULL_WAIT_MS_MAX));
 }
 
 fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
@@ -413,10 +420,10 @@ fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
 
 /// The size of the next page: what the clients can bear. But each page waits behind their entries, so enough writers
 /// would outrun that. It has twice the records that were applied since the last one, unless that was long ago.
-fn page_records(last_read: &mut Option<(Time, u64)>, journal: &Journal, site: &Site) -> u32 {
-    let last = last_read.replace((site.now.time, journal.applied_records));
+fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &Site) -> u32 {
+    let last = last_read.replace((site.now.time, raft_log.applied_records));
     let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
-    let applied = recent.map_or(0, |(_, before)| journal.applied_records - before);
+    let applied = recent.map_or(0, |(_, before)| raft_log.applied_records - before);
     let (bearable, _) = page_at(site.background.transfers.share(), STEP_RECORDS_MAX, PULL_BYTES_MAX);
     // A member of release 0.3.0 refuses the digests of a longer page.
     let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
@@ -434,11 +441,11 @@ fn replace(
     own: ScanPage,
     (page, sent): (&Pulled, usize),
     began_at: Time,
-    journal: &mut Journal,
+    raft_log: &mut RaftLog,
     site: &mut Site,
 ) -> State {
-    let bucket = journal.bucket();
-    let lack = journal.lack.as_mut().expect("a page was asked for");
+    let bucket = raft_log.bucket();
+    let lack = raft_log.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
     let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
@@ -451,7 +458,7 @@ fn replace(
             changes.remove(&key);
         }
     }
-    (lack.next, lack.upto, journal.is_paused) = (range.end, lack.upto.max(page.at_most), false);
+    (lack.next, lack.upto, raft_log.is_paused) = (range.end, lack.upto.max(page.at_most), false);
     site.stats.copied_bytes += bytes;
     let pause_us = site
         .background

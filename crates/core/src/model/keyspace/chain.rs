@@ -12,7 +12,7 @@ use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateRep
 use crate::model::outcome::Cause;
 
 /// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read
-/// ([`crate::model::keyspace::look_again`]) for one then serves both.
+/// ([`crate::model::keyspace::second_read`]) for one then serves both.
 #[must_use]
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
     let sets_fields = |update| matches!(update, &Update::HashSet(_) | &Update::HashSetEach(_));

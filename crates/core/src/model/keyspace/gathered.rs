@@ -213,7 +213,7 @@ pub(crate) fn want_of(update: &Update) -> Want {
 /// still exists. If its last field is gone the key is gone, and its expiry must not come back with the new field. Rare:
 /// nothing to read if there is no expiry or one of the named fields shows.
 #[must_use]
-pub(crate) fn look_again(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
+pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
     match update {
         Update::HashSet(_) | Update::HashSetEach(_) => {
             let head = Head::of(gathered, wall);

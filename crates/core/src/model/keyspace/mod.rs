@@ -23,7 +23,7 @@ mod tests;
 pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
-pub(crate) use gathered::{decides, look_again, records_wanted, want_of};
+pub(crate) use gathered::{decides, records_wanted, second_read, want_of};
 pub(crate) use update::NextTimestamp;
 pub use update::{Applied, apply};
 pub use view::view;

@@ -323,7 +323,7 @@ impl Key<'_> {
     }
 
     /// True if the head's expiry is that of a hash whose last field is gone (see
-    /// [`crate::model::keyspace::look_again`]).
+    /// [`crate::model::keyspace::second_read`]).
     fn is_surely_gone(&self) -> bool {
         self.head.expires_at.is_some() && self.gathered.whole && !self.exists
     }

@@ -18,7 +18,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::command::{Command, Request};
 use crate::model::outcome::{Cause, Failure, Outcome};
-use crate::protocol::client_registry::{PresenceMessage, Room};
+use crate::protocol::client_registry::{RegistryMessage, Room};
 use crate::protocol::message::Message;
 use crate::site::Site;
 use crate::site::background::microseconds_at;
@@ -117,7 +117,7 @@ impl Node {
     pub(super) fn on_room_asked(&mut self, from: NodeId) {
         self.bulk.rooms.note_clients(&self.site);
         let room = self.bulk.rooms.own(&self.site);
-        self.site.send(&[from], Message::Presence(PresenceMessage::Room(room)));
+        self.site.send(&[from], Message::Presence(RegistryMessage::Room(room)));
     }
 }
 

@@ -7,7 +7,7 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::protocol::client_registry::{PresenceMessage, Room};
+use crate::protocol::client_registry::{RegistryMessage, Room};
 use crate::protocol::message::Message;
 use crate::site::Site;
 
@@ -51,7 +51,7 @@ impl Rooms {
         self.of_peers.retain(|_, (_, until)| now < *until);
         let peers = Vec::from_iter(site.peers.up());
         if !peers.is_empty() && site.routing.ring().cluster().has_feature(features::UPKEEP) {
-            site.send(&peers, Message::Presence(PresenceMessage::AskRoom));
+            site.send(&peers, Message::Presence(RegistryMessage::AskRoom));
         }
     }
 

@@ -67,7 +67,7 @@ fn any_rpc(random: &mut Random) -> Rpc {
 }
 
 /// Lets a node do whatever it may do after a claim.
-fn go_on(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
+fn advance(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
     let now = raft.deadline();
     let out = &mut Vec::new();
     match random.below(8) {
@@ -120,7 +120,7 @@ fn no_message_ends_a_node() {
                 rpc: any_rpc(&mut random),
             };
             raft.on(raft.deadline(), message, &mut Vec::new());
-            go_on(&mut raft, &mut random, &mut saves);
+            advance(&mut raft, &mut random, &mut saves);
         }
     }
 }

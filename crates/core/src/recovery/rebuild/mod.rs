@@ -166,14 +166,14 @@ impl Rebuild {
         self.left.is_empty()
     }
 
-    /// When `go_on` is due, beside the node's housekeeping.
+    /// When `advance` is due, beside the node's housekeeping.
     #[must_use]
     pub fn due(&self) -> Time {
         self.due
     }
 
     /// Asks for the next pages. Pages that are `merging` are not durable yet, and count like those on their way.
-    pub fn go_on(&mut self, merging: usize, site: &mut Site) {
+    pub fn advance(&mut self, merging: usize, site: &mut Site) {
         let now = site.now.time;
         let late = self.pulling.extract_if(.., |_, pulling| pulling.deadline <= now);
         for (place, pulling) in late.collect::<Vec<_>>() {

@@ -174,7 +174,7 @@ impl Controller {
 
     /// Adjusts the budget if a period is over, and says whether it was. `requests` counts those of this node's clients
     /// since the start, and `are_queueing` is true while some wait to be admitted.
-    pub(super) fn go_on(&mut self, now: Time, requests: u64, are_queueing: bool) -> bool {
+    pub(super) fn advance(&mut self, now: Time, requests: u64, are_queueing: bool) -> bool {
         let length_us = now.0.saturating_sub(self.period_began_at.get_or_insert(now).0);
         if length_us < PERIOD_US {
             return false;
@@ -235,7 +235,7 @@ mod tests {
         /// So many periods, each with these requests, one delay of the thread and one sync.
         fn pass(&mut self, periods: u64, requests: u64, delay_us: u64, sync_us: u64) -> u64 {
             for _ in 0..periods {
-                self.controller.go_on(self.now, self.requests, false);
+                self.controller.advance(self.now, self.requests, false);
                 self.requests += requests;
                 self.controller.note_delay(delay_us);
                 self.controller.on_sync_asked(Token(1), self.now);

@@ -82,7 +82,7 @@ impl Trend {
     }
 
     /// Takes the samples that are due.
-    pub(super) fn go_on(&mut self, now: Time) {
+    pub(super) fn advance(&mut self, now: Time) {
         if self.records == 0 {
             return;
         }
@@ -159,7 +159,7 @@ mod tests {
     fn after_in(mut trend: Trend, seconds: u64, records: impl Fn(u64) -> u64) -> Backlog {
         for second in 0..=seconds {
             trend.set(records(second));
-            trend.go_on(Time(second * 1_000_000));
+            trend.advance(Time(second * 1_000_000));
         }
         trend.backlog(Time(seconds * 1_000_000))
     }

@@ -170,7 +170,7 @@ impl ReadRound {
 
     /// Restarts the read if the local ring has changed since it was planned; earlier answers no longer count. Otherwise
     /// this node or the replicas have yet to learn of a change, and those that refused are asked again.
-    fn go_on_with_ring(&mut self, site: &mut Site) {
+    fn advance_with_ring(&mut self, site: &mut Site) {
         if self.other_ring.is_empty() {
             return;
         }
@@ -205,7 +205,7 @@ impl ReadRound {
     }
 
     /// Asks for long answers once the memory budget allows.
-    fn go_on_with_budget(&mut self, site: &mut Site) {
+    fn advance_with_budget(&mut self, site: &mut Site) {
         let copies = usize::from(self.tally.n()) + 1;
         if let Some(bytes) = self.long_answers.reserve(copies, self.meta, site) {
             self.want.set_bytes_max(bytes);
@@ -244,8 +244,8 @@ impl ReadRound {
                 _ => self.on_refused(from, reason, site),
             },
             Event::PeerDown(node) => self.on_failed(node, site),
-            Event::Look if self.long_answers.are_awaited() => self.go_on_with_budget(site),
-            Event::Look => self.go_on_with_ring(site),
+            Event::Check if self.long_answers.are_awaited() => self.advance_with_budget(site),
+            Event::Check => self.advance_with_ring(site),
             // A write-back has its round's number: an operation of several rounds must not count a late answer.
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => {
                 self.on_written_back(from, &result)
@@ -412,7 +412,7 @@ impl ReadRound {
                 self.long_answers.want(answer.withheld_bytes, self.meta, site);
             }
             self.begin_anew(site);
-            return self.go_on_with_budget(site);
+            return self.advance_with_budget(site);
         }
         let rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
         let keeps_nothing = self.tally.is_fallback(from) && answer.records.is_empty();
@@ -443,7 +443,7 @@ impl ReadRound {
     fn on_refused(&mut self, from: NodeId, reason: Refusal, site: &mut Site) {
         if reason == Refusal::WrongEpoch && !self.is_ready() {
             self.other_ring.note(from, self.meta, site);
-            return self.go_on_with_ring(site);
+            return self.advance_with_ring(site);
         }
         match (&mut self.write_back, reason) {
             // The receiver has rotated its token since we last heard of it; this operation is live, so it may go again.

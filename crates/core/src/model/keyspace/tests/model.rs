@@ -13,7 +13,7 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::redis_key::RedisKey;
 use crate::model::keyspace::{
     Chain, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, add_want,
-    decides, look_again, may_share, records_wanted, view, want_of,
+    decides, may_share, records_wanted, second_read, view, want_of,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
@@ -138,11 +138,11 @@ impl LocalReplica {
         let mut want = want_of(&updates[0]);
         updates[1..].iter().for_each(|update| add_want(&mut want, update));
         self.gather(&mut gathered, &want);
-        if let Some(want) = look_again(&updates[0], &gathered, self.wall) {
+        if let Some(want) = second_read(&updates[0], &gathered, self.wall) {
             self.gather(&mut gathered, &want);
         }
         for update in updates {
-            let again = look_again(update, &gathered, self.wall);
+            let again = second_read(update, &gathered, self.wall);
             assert_eq!(again, None, "a second look is enough, and for all");
         }
         let (floor, wall) = (gathered.highest(), self.wall);

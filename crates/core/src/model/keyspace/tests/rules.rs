@@ -13,7 +13,7 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::update::head_write;
 use crate::model::keyspace::{
     Applied, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, apply,
-    decides, look_again, records_wanted, view, want_of,
+    decides, records_wanted, second_read, view, want_of,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
@@ -390,13 +390,13 @@ fn a_hash_whose_last_field_is_gone_does_not_lend_its_expiry_to_the_next_one() {
     let hset = Update::HashSet(vec![(bytes("g"), bytes("1"))]);
     let mut gathered = key(&[hash_head(5), expiry(6, 5_000)], None);
     gathered.whole = false;
-    assert_eq!(look_again(&hset, &gathered, NOW), Some(Want::Head));
+    assert_eq!(second_read(&hset, &gathered, NOW), Some(Want::Head));
     let gathered = key(&[hash_head(5), expiry(6, 5_000)], Some(gone));
-    assert_eq!(look_again(&hset, &gathered, NOW), None);
+    assert_eq!(second_read(&hset, &gathered, NOW), None);
     assert_eq!(whole(&after(&gathered, &hset)), a_hash(&[("g", "1")], None));
     let mut lasting = key(&[hash_head(5)], None);
     lasting.whole = false;
-    assert_eq!(look_again(&hset, &lasting, NOW), None, "no expiry: no second read");
+    assert_eq!(second_read(&hset, &lasting, NOW), None, "no expiry: no second read");
 }
 
 #[test]
