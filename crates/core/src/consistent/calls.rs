@@ -33,8 +33,13 @@ pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// waiter whose node has forgotten it.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
-/// A leader: its era, its term and its node. The greater one is the later one.
-pub(crate) type Leader = (u64, u64, NodeId);
+/// A leader of a group. Later leaders compare greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Leader {
+    pub era: u64,
+    pub term: u64,
+    pub node: NodeId,
+}
 
 /// A job that somebody wants run. In a split bucket it may take several calls.
 #[derive(Debug)]
@@ -286,12 +291,12 @@ impl Calls {
 
     /// The connection to a node broke: what was sent there may be lost.
     pub(crate) fn on_broken(&mut self, node: NodeId) {
-        self.sent_to.take_if(|leader| leader.2 == node);
+        self.sent_to.take_if(|leader| leader.node == node);
     }
 
     /// The link to a node lags: calls that were sent there, or their answers, may still be on their way.
     pub(crate) fn on_lag(&mut self, node: NodeId, now: Time) {
-        if self.sent_to.is_some_and(|leader| leader.2 == node) {
+        if self.sent_to.is_some_and(|leader| leader.node == node) {
             let lanes = self.lanes.iter_mut().flatten();
             for retry_at in lanes.filter_map(|pending| pending.retry_at.as_mut()) {
                 *retry_at = now.plus_ms(RETRY_MS).max(*retry_at);
@@ -346,7 +351,7 @@ impl Calls {
             (pending.is_given_up, pending.retry_at) = (true, None);
             self.unsent.push(lane);
         }
-        Some((self.sent_to?.2, CallId { caller, lane, number }))
+        Some((self.sent_to?.node, CallId { caller, lane, number }))
     }
 
     /// For [`Mutant::RepeatRerouted`].

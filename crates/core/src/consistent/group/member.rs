@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use crate::base::id::{NodeId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -27,7 +29,6 @@ use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::protocol::effect::Notice;
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
-use bytes::Bytes;
 
 /// The time allowed for a first election, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
@@ -50,8 +51,10 @@ pub(crate) struct GroupMember {
     is_behind: bool,
     /// The last term whose leader lacked entries that this member has committed.
     diverged_in: Option<u64>,
-    /// The highest term, and when its election may be taken for failed.
-    election: (u64, Time),
+    /// The highest term that this member has seen.
+    election_term: u64,
+    /// When the election of that term counts as failed, if it has brought no leader.
+    election_fails_at: Time,
 }
 
 impl GroupMember {
@@ -59,7 +62,8 @@ impl GroupMember {
         Self {
             transfer: SnapshotTransfer::new(&mut raft_log),
             stale_reader: StaleReader::new(&mut raft_log),
-            election: (raft_log.raft.term(), Time(0)),
+            election_term: raft_log.raft.term(),
+            election_fails_at: Time(0),
             raft_log,
             service: None,
             leadership_transfer: LeadershipTransfer::default(),
@@ -136,9 +140,10 @@ impl GroupMember {
     /// A member serves while it leads and lacks no records. Calls that an ended service has not answered are resent.
     fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
         let term = self.raft_log.raft.term();
-        if term != self.election.0 {
+        if term != self.election_term {
             let allowed_ms = ELECTION_MS * self.raft_log.raft.election_backoff();
-            self.election = (term, site.now.time.plus_ms(allowed_ms));
+            self.election_term = term;
+            self.election_fails_at = site.now.time.plus_ms(allowed_ms);
         }
         let serves = self.raft_log.is_leading() && (self.raft_log.lack.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
@@ -206,7 +211,7 @@ impl GroupMember {
     /// Runs a few times a second.
     pub(crate) fn check(&mut self, site: &mut Site) {
         let now = site.now.time;
-        if self.raft_log.raft.leader().is_none() && now >= self.election.1 {
+        if self.raft_log.raft.leader().is_none() && now >= self.election_fails_at {
             self.raft_log.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
         }
         if let Some(service) = &mut self.service {

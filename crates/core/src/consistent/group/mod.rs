@@ -181,19 +181,24 @@ impl BucketGroup {
     /// The leader, if this node knows one and can reach it.
     pub(crate) fn leader(&self, site: &Site) -> Option<Leader> {
         let raft_log = self.member.as_ref().map(|member| &member.raft_log);
-        let known = raft_log.map_or((0, 0), |raft_log| (raft_log.era, raft_log.raft.term()));
+        let (era, term) = raft_log.map_or((0, 0), |raft_log| (raft_log.era, raft_log.raft.term()));
         let followed = raft_log
             .and_then(|raft_log| raft_log.raft.leader())
-            .map(|member_id| (known.0, known.1, member_id.node));
+            .map(|member_id| Leader {
+                era,
+                term,
+                node: member_id.node,
+            });
         // A voter hears its leader itself.
         let is_voter = || raft_log.is_some_and(|raft_log| raft_log.raft.voters().contains(&raft_log.member_id()));
-        let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Replica;
+        let is_news =
+            |told: &Leader| (told.era, told.term) > (era, term) || !is_voter() || self.role(site) != Role::Replica;
         let told = self
             .status_poll
             .leader(site.id)
             .filter(|told| Some(*told) > followed)
             .filter(is_news);
-        told.or(followed).filter(|leader| site.is_reachable(leader.2))
+        told.or(followed).filter(|leader| site.is_reachable(leader.node))
     }
 
     pub(crate) fn service(&mut self) -> Option<&mut Service> {
@@ -241,7 +246,7 @@ impl BucketGroup {
         if self.calls.len() > 0 {
             self.check_at = self.check_at.min(now.plus_ms(CHECK_MS));
         }
-        let can_send = leader.filter(|leader| leader.2 != site.id || self.service().is_some());
+        let can_send = leader.filter(|leader| leader.node != site.id || self.service().is_some());
         self.due = match &self.member {
             _ if can_send.is_some_and(|leader| self.calls.has_unsent(leader)) => now,
             Some(member) => member.due(settings, now).min(self.check_at),
@@ -255,7 +260,7 @@ impl BucketGroup {
             self.check(site);
         }
         let leader = self.leader(site);
-        if let Some(leader) = leader.filter(|leader| leader.2 != site.id) {
+        if let Some(leader) = leader.filter(|leader| leader.node != site.id) {
             self.send_calls(leader, site);
         }
         if let Some(GroupMember {
@@ -265,7 +270,7 @@ impl BucketGroup {
         }) = &mut self.member
         {
             service.renew_steps();
-            if let Some(leader) = leader.filter(|leader| leader.2 == site.id) {
+            if let Some(leader) = leader.filter(|leader| leader.node == site.id) {
                 let take = |request| service.take(site.id, request, &raft_log.share, site);
                 self.calls.take_unsent(leader, site.now.time, take);
             }
@@ -292,7 +297,7 @@ impl BucketGroup {
             requests.push(request);
             if bytes >= RAFT_APPEND_BYTES_MAX {
                 send_about_group(
-                    &[leader.2],
+                    &[leader.node],
                     self.id,
                     GroupMessage::Calls(std::mem::take(&mut requests)),
                     site,
@@ -301,7 +306,7 @@ impl BucketGroup {
             }
         });
         if !requests.is_empty() {
-            send_about_group(&[leader.2], self.id, GroupMessage::Calls(requests), site);
+            send_about_group(&[leader.node], self.id, GroupMessage::Calls(requests), site);
         }
     }
 

@@ -77,9 +77,13 @@ impl StatusPoll {
         let leaders = self
             .heard
             .iter()
-            .filter(|(node, heard)| heard.0.is_leading && **node != own);
+            .filter(|(node, (status, _))| status.is_leading && **node != own);
         leaders
-            .map(|(node, (status, _))| (status.era, status.term, *node))
+            .map(|(node, (status, _))| Leader {
+                era: status.era,
+                term: status.term,
+                node: *node,
+            })
             .max()
     }
 
@@ -149,22 +153,25 @@ impl StatusPoll {
             return Err(NoRescue::Unheard(*node));
         }
         let is_caught_up = |status: &Status| status.start.is_some() && status.last.index > 0;
-        let longest = all
+        let (_, longest) = all
             .iter()
             .max_by_key(|(_, status)| status.last)
             .ok_or(NoRescue::NotNeeded)?;
         // A replica that is behind the start of the longest log has missed more than a damaged one has lost.
-        let is_recent = |status: &Status| status.last.index >= longest.1.trimmed;
+        let is_recent = |status: &Status| status.last.index >= longest.trimmed;
         let worth = |status: &Status| {
             let has_records = status.last.index > 0 && !status.is_refilling;
             (has_records, is_recent(status), is_caught_up(status), status.last)
         };
-        let (member_id, best) = all.iter().max_by_key(|one| worth(one.1)).unwrap_or(longest);
+        let (member_id, best) = all
+            .iter()
+            .max_by_key(|(_, status)| worth(status))
+            .ok_or(NoRescue::NotNeeded)?;
         let left = all
             .iter()
-            .filter(|(member_id, _)| longest.1.voters.contains(member_id))
+            .filter(|(member_id, _)| longest.voters.contains(member_id))
             .count();
-        if left > longest.1.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
+        if left > longest.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
         let (after, voters) = (descriptor.era, vec![*member_id]);

@@ -24,8 +24,10 @@ pub(crate) struct LeadershipTransfer {
     timing: Timing,
     /// The members that report themselves fit to lead, and since when.
     fit: BTreeMap<NodeId, Time>,
-    /// The term of the last transfer for balance, and when another may be tried.
-    passed: (u64, Time),
+    /// The term in which this leader last tried a transfer for balance.
+    tried_in_term: u64,
+    /// When it may try again, if that term has not ended.
+    retry_at: Time,
     /// The node is about to stop: any successor is better than none.
     pub is_leaving: bool,
 }
@@ -85,7 +87,7 @@ impl LeadershipTransfer {
     /// The member id of a node that could take over now without harm.
     pub(crate) fn steady_successor(&self, node: NodeId, raft_log: &RaftLog, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
-        let has_failed = self.passed.0 == raft_log.raft.term() && now < self.passed.1;
+        let has_failed = self.tried_in_term == raft_log.raft.term() && now < self.retry_at;
         let successor = raft_log.raft.successors(now).find(|member_id| member_id.node == node)?;
         (is_steady && !has_failed && self.timing.keeps_pace(successor)).then_some(successor)
     }
@@ -93,7 +95,8 @@ impl LeadershipTransfer {
     /// Transfers leadership to `node` for balance.
     pub(crate) fn pass_to(&mut self, node: NodeId, raft_log: &mut RaftLog, site: &mut Site) {
         if let Some(successor) = self.steady_successor(node, raft_log, site.now.time) {
-            self.passed = (raft_log.raft.term(), site.now.time.plus_ms(RETRY_MS));
+            self.tried_in_term = raft_log.raft.term();
+            self.retry_at = site.now.time.plus_ms(RETRY_MS);
             raft_log.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         }
     }

@@ -28,8 +28,33 @@ const USUAL_WAITER_BYTES_MAX: usize = 4 << 10;
 /// Time for a woken client to retry with enough reply budget for a long element, in milliseconds.
 const FETCH_MS: u64 = 20;
 
-/// Since when a client waits, in microseconds of this node, and a count of arrivals.
-type Rank = (i64, u64);
+/// The order in which blocked calls are woken: the longest wait first, then by arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Rank {
+    /// Since when the client has waited, in microseconds of this node's clock. It is negative if the wait began before
+    /// that clock started.
+    since_us: i64,
+    /// Counts the calls that have arrived at this queue.
+    arrival: u64,
+}
+
+impl Rank {
+    /// No call ranks before this.
+    const FIRST: Self = Self {
+        since_us: i64::MIN,
+        arrival: 0,
+    };
+}
+
+/// A parked call.
+#[derive(Debug)]
+struct Waiter {
+    queued: QueuedCall,
+    /// Any of these wakes it.
+    signals: Vec<Bytes>,
+    /// When it is woken without a signal.
+    until: Time,
+}
 
 /// A call at the leader.
 #[derive(Debug)]
@@ -53,7 +78,11 @@ impl QueuedCall {
     pub(crate) fn asker(&self) -> Asker {
         Asker {
             node: self.from.0,
-            since_us: if active(Mutant::ClaimsUnranked) { 0 } else { self.rank.0 },
+            since_us: if active(Mutant::ClaimsUnranked) {
+                0
+            } else {
+                self.rank.since_us
+            },
             since_wall_ms: self.since_wall_ms,
             blocking: self.blocking,
         }
@@ -67,8 +96,7 @@ pub(crate) struct Queue {
     arrivals: u64,
     ready: VecDeque<QueuedCall>,
     ready_bytes: usize,
-    /// Each with its signals, and the end of its wait.
-    waiters: BTreeMap<Rank, (QueuedCall, Vec<Bytes>, Time)>,
+    waiters: BTreeMap<Rank, Waiter>,
     waiting_bytes: usize,
     by_signal: BTreeSet<(Bytes, Rank)>,
     by_end: BTreeSet<(Time, Rank)>,
@@ -95,7 +123,10 @@ impl Queue {
             job: request.job,
             wait_ends: now.plus_ms(u64::from(request.wait_ms).min(WAIT_MS_MAX)),
             deadline: now.plus_ms(request.left_ms.into()),
-            rank: (since, self.arrivals),
+            rank: Rank {
+                since_us: since,
+                arrival: self.arrivals,
+            },
             is_woken: false,
             since_wall_ms: site.agreed_wall().0.saturating_sub(request.waited_ms),
             blocking: if request.wait_ms > 0 {
@@ -185,7 +216,10 @@ impl Queue {
 
     fn pop_woken(&mut self) -> Option<QueuedCall> {
         let rank = self.first_woken()?;
-        self.signals.front_mut()?.1 = (rank.0, rank.1 + 1);
+        self.signals.front_mut()?.1 = Rank {
+            arrival: rank.arrival + 1,
+            ..rank
+        };
         self.end_wait(rank).map(|queued| QueuedCall {
             is_woken: true,
             ..queued
@@ -241,7 +275,7 @@ impl Queue {
         self.by_signal
             .extend(signals.iter().map(|signal| (signal.clone(), queued.rank)));
         self.by_end.insert((until, queued.rank));
-        self.waiters.insert(queued.rank, (queued, signals, until));
+        self.waiters.insert(queued.rank, Waiter { queued, signals, until });
     }
 
     /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
@@ -256,7 +290,7 @@ impl Queue {
     }
 
     fn end_wait(&mut self, rank: Rank) -> Option<QueuedCall> {
-        let (queued, signals, until) = self.waiters.remove(&rank)?;
+        let Waiter { queued, signals, until } = self.waiters.remove(&rank)?;
         self.waiting_bytes -= weight(&queued.job, &signals);
         self.by_end.remove(&(until, rank));
         for signal in signals {
@@ -268,7 +302,7 @@ impl Queue {
     /// A job has added elements.
     pub(crate) fn signal(&mut self, signals: Vec<Bytes>) {
         self.signals
-            .extend(signals.into_iter().map(|signal| (signal, (i64::MIN, 0))));
+            .extend(signals.into_iter().map(|signal| (signal, Rank::FIRST)));
     }
 
     /// Lets all waiters run again.
@@ -286,8 +320,8 @@ impl Queue {
 
     /// Some nodes may be dead, so their clients must take no elements. One that lives asks again.
     pub(crate) fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
-        let held = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
-        let calls: Vec<CallId> = held
+        let all = self.waiters.values().map(|waiter| &waiter.queued).chain(&self.ready);
+        let calls: Vec<CallId> = all
             .filter(|queued| is_away(queued.from))
             .map(|queued| queued.call)
             .collect();
@@ -314,7 +348,7 @@ impl Queue {
 
     /// The next jobs that have not run yet, each with the count of its arrival.
     pub(crate) fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
-        self.ready.iter().map(|queued| (queued.rank.1, &queued.job))
+        self.ready.iter().map(|queued| (queued.rank.arrival, &queued.job))
     }
 }
 

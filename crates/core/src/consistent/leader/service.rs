@@ -548,7 +548,7 @@ impl Service {
         } else {
             std::mem::take(&mut self.provisional)
         };
-        round.answers.iter().for_each(|answer| self.queue.close(answer.1));
+        round.answers.iter().for_each(|(_, call, _)| self.queue.close(*call));
         Some(round)
     }
 

@@ -70,6 +70,14 @@ pub struct Groups {
     due: Time,
 }
 
+/// The part of a range of store keys in which this node may have records of one group.
+struct TouchedRange {
+    group: GroupId,
+    /// From the first key up to the second, which is excluded.
+    range: (Bytes, Bytes),
+    has_other_replicas: bool,
+}
+
 impl Groups {
     /// Starts from the logs on disk.
     pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
@@ -327,12 +335,16 @@ impl Groups {
 
     /// The groups of which this node may have records from one name of the store to another, each with its part of that
     /// range and with whether another node has them too.
-    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(GroupId, (Bytes, Bytes), bool)> {
+    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<TouchedRange> {
         let touched = |(id, group): (&GroupId, &BucketGroup)| {
             let member = group.member.as_ref().filter(|member| member.raft_log.touched() > 0)?;
             let (start, end) = records::bounds(member.raft_log.bucket());
             let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
-            (range.0 < range.1).then(|| (*id, range, member.raft_log.has_others()))
+            (range.0 < range.1).then(|| TouchedRange {
+                group: *id,
+                range,
+                has_other_replicas: member.raft_log.has_others(),
+            })
         };
         self.groups.iter().filter_map(touched).collect()
     }
@@ -340,14 +352,16 @@ impl Groups {
     /// True if other nodes have all that this one has from one name of the store to another.
     #[must_use]
     pub(crate) fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
-        self.touched(first, last).iter().all(|touched| touched.2)
+        self.touched(first, last)
+            .iter()
+            .all(|touched| touched.has_other_replicas)
     }
 
     /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that
     /// records this.
     pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
-        for (id, range, _) in self.touched(first, last) {
+        for TouchedRange { group: id, range, .. } in self.touched(first, last) {
             let noted = self.with(id, site, |group, site| {
                 Some(group.member.as_mut()?.on_damage(range, site))
             });

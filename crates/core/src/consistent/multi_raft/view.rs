@@ -94,7 +94,7 @@ impl Groups {
 }
 
 fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
-    let (_, _, leader) = group.leader(site)?;
+    let leader = group.leader(site)?.node;
     let lacks = match &group.member {
         Some(member) if leader == site.id => member.raft_log.lack.is_some(),
         Some(_) | None => group.status_poll.leads_without_records(leader, site.now.time),

@@ -7,6 +7,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::Token;
 use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{Packed, structs};
+use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX};
 use crate::consistent::records;
 use crate::raft::{Effect, Start};
@@ -45,7 +46,7 @@ impl RaftLog {
                 self.discarded.push_back((save.number, unstored));
             }
         }
-        self.clock = (time_ms.min(TIME_MS_MAX), site.now.time);
+        self.clock = GroupClock::at(time_ms.min(TIME_MS_MAX), site.now.time);
         self.widen_lack(records::bounds(self.bucket()), true);
         self.perform(effects, site);
     }

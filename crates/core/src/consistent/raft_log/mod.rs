@@ -5,6 +5,7 @@
 //! reach. A restart applies that batch again, which is harmless because entries hold complete records.
 
 mod apply;
+mod clock;
 mod compaction;
 mod lack;
 pub(super) mod loader;
@@ -22,6 +23,7 @@ use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
 use crate::consistent::budget::Share;
 use crate::consistent::placement::bucket_of;
+use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::lack::Lack;
 use crate::consistent::sending::send_about_group;
 use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
@@ -104,8 +106,7 @@ pub(crate) struct RaftLog {
     discarded: VecDeque<(u64, u64)>,
     /// Member id and era are durable. Until then the member sends nothing.
     is_member: bool,
-    /// The group's time, and the moment at which it was that.
-    clock: (u64, Time),
+    clock: GroupClock,
     /// See [`Header::shared`].
     shared: u64,
     awaited: FastMap<Token, Awaited>,
@@ -143,7 +144,7 @@ impl RaftLog {
             applied: notes.applied,
             stored: notes.applied,
             is_member: true,
-            clock: (notes.time_ms, site.now.time),
+            clock: GroupClock::at(notes.time_ms, site.now.time),
             ..Self::of(group, head, entries, site)?
         };
         raft_log.raft.unload(notes.applied, raft_log.head.start.at.index);
@@ -175,7 +176,7 @@ impl RaftLog {
             stored: 0,
             discarded: VecDeque::new(),
             is_member: false,
-            clock: (0, site.now.time),
+            clock: GroupClock::at(0, site.now.time),
             shared: 0,
             awaited: FastMap::default(),
             commits: VecDeque::new(),
@@ -254,7 +255,7 @@ impl RaftLog {
 
     /// The group's time. At a follower it is never ahead of the leader's.
     pub(crate) fn time_ms(&self, now: Time) -> u64 {
-        self.clock.0 + self.clock.1.ms_until(now)
+        self.clock.time_ms(now)
     }
 
     /// Lets Raft do something, and does what follows from it.
@@ -299,7 +300,7 @@ impl RaftLog {
             let keeps_own = active(Mutant::LogTimeIgnored)
                 || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
             if !keeps_own {
-                self.clock = (header.time_ms.min(latest), site.now.time);
+                self.clock = GroupClock::at(header.time_ms.min(latest), site.now.time);
             }
             self.shared = header.shared;
             self.raft.on_held(header.held);
@@ -318,7 +319,7 @@ impl RaftLog {
                     send_about_group(&[to], self.group, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
-                    self.clock = (site.now.wall.0, site.now.time)
+                    self.clock = GroupClock::at(site.now.wall.0, site.now.time)
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}
                 Effect::Confirmed(_) | Effect::Behind | Effect::Diverged | Effect::Replaced(_) => {

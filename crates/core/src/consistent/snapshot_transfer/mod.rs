@@ -65,7 +65,11 @@ enum State {
         token: Option<Token>,
     },
     /// The next one is asked for when this commit of so many bytes is answered, and not before this time.
-    Writing(Token, Time, u64),
+    Writing {
+        token: Token,
+        rest_until: Time,
+        bytes: u64,
+    },
 }
 
 /// Another member's pull.
@@ -108,7 +112,7 @@ impl SnapshotTransfer {
     /// What the journal lacks has changed. A page that is being written is still awaited, since reads may not show it.
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
         let before = std::mem::replace(self, Self::new(raft_log));
-        if matches!(before.state, State::Writing(..)) {
+        if matches!(before.state, State::Writing { .. }) {
             self.state = before.state;
         }
     }
@@ -138,7 +142,7 @@ impl SnapshotTransfer {
                 *token = Some(records::scan(raft_log.bucket(), range, 2 * records as u32, site));
             }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
-            State::Reading(_) | State::Writing(..) => {}
+            State::Reading(_) | State::Writing { .. } => {}
         }
     }
 
@@ -148,7 +152,7 @@ impl SnapshotTransfer {
             State::Resting { .. } => 0,
             State::Asked { ref own, .. } if !own.is_empty() => 2 * PULL_BYTES_MAX as u64,
             State::Reading(_) | State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
-            State::Writing(.., bytes) => bytes,
+            State::Writing { bytes, .. } => bytes,
         }
     }
 
@@ -391,11 +395,15 @@ impl SnapshotTransfer {
                 Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, raft_log, site),
                 None => self.retry(raft_log, site),
             },
-            State::Writing(asked, until, _) if *asked == token => {
+            State::Writing {
+                token: asked,
+                rest_until,
+                ..
+            } if *asked == token => {
                 if reply != StoreReply::Done {
                     site.on_commit_failed();
                 }
-                self.state = State::Resting { until: *until };
+                self.state = State::Resting { until: *rest_until };
             }
             _ => return Some(reply),
         }
@@ -466,5 +474,9 @@ fn replace(
         .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
     let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
     site.snapshots_paid_until = until;
-    State::Writing(records::commit(changes, true, site), until, bytes)
+    State::Writing {
+        token: records::commit(changes, true, site),
+        rest_until: until,
+        bytes,
+    }
 }
