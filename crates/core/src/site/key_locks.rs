@@ -28,12 +28,12 @@ struct Queued {
 #[derive(Debug)]
 struct Queue {
     holder: OpId,
-    places: VecDeque<Queued>,
+    waiters: VecDeque<Queued>,
 }
 
 impl Queue {
-    fn place_of(&mut self, op: OpId) -> Option<&mut Queued> {
-        self.places.iter_mut().find(|place| place.waiting.op == op)
+    fn waiter_of(&mut self, op: OpId) -> Option<&mut Queued> {
+        self.waiters.iter_mut().find(|waiter| waiter.waiting.op == op)
     }
 }
 
@@ -48,34 +48,36 @@ impl KeyLocks {
     /// Queues for a key; true if the lock is held at once.
     pub fn acquire(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         if let Some(queue) = self.queues.get_mut(group) {
-            queue.places.push_back(Queued {
+            queue.waiters.push_back(Queued {
                 waiting: waiting(),
                 is_coalesced: false,
             });
             return false;
         }
-        let (holder, places) = (op, VecDeque::new());
-        self.queues.insert(group.clone(), Queue { holder, places });
+        let (holder, waiters) = (op, VecDeque::new());
+        self.queues.insert(group.clone(), Queue { holder, waiters });
         true
     }
 
     /// The waiters that are not coalesced, in arrival order.
     pub fn waiting(&self, group: &Bytes) -> impl Iterator<Item = &WaitingUpdate> {
-        let places = self.queues.get(group).into_iter().flat_map(|queue| &queue.places);
-        places.filter(|place| !place.is_coalesced).map(|place| &place.waiting)
+        let waiters = self.queues.get(group).into_iter().flat_map(|queue| &queue.waiters);
+        waiters
+            .filter(|waiter| !waiter.is_coalesced)
+            .map(|waiter| &waiter.waiting)
     }
 
     /// Coalesces a waiter with the holder; false if it no longer waits.
     pub(crate) fn coalesce(&mut self, group: &Bytes, op: OpId) -> bool {
-        let place = self.queues.get_mut(group).and_then(|queue| queue.place_of(op));
-        place.is_some_and(|place| !std::mem::replace(&mut place.is_coalesced, true))
+        let waiter = self.queues.get_mut(group).and_then(|queue| queue.waiter_of(op));
+        waiter.is_some_and(|waiter| !std::mem::replace(&mut waiter.is_coalesced, true))
     }
 
     /// Undoes the coalescing, which had no effect: each update waits again in its old position.
     pub(crate) fn requeue(&mut self, group: &Bytes) {
         let queue = self.queues.get_mut(group);
-        let places = queue.into_iter().flat_map(|queue| &mut queue.places);
-        places.for_each(|place| place.is_coalesced = false);
+        let waiters = queue.into_iter().flat_map(|queue| &mut queue.waiters);
+        waiters.for_each(|waiter| waiter.is_coalesced = false);
     }
 
     /// True if nothing was done yet for an operation that is in the queue: it waits, or has just been given the lock.
@@ -89,11 +91,11 @@ impl KeyLocks {
     pub fn release(&mut self, group: &Bytes, op: OpId) -> Option<OpId> {
         let queue = self.queues.get_mut(group)?;
         if queue.holder != op {
-            queue.places.retain(|place| place.waiting.op != op);
+            queue.waiters.retain(|waiter| waiter.waiting.op != op);
             return None;
         }
-        queue.places.retain(|place| !place.is_coalesced);
-        let next = queue.places.pop_front().map(|place| place.waiting.op);
+        queue.waiters.retain(|waiter| !waiter.is_coalesced);
+        let next = queue.waiters.pop_front().map(|waiter| waiter.waiting.op);
         match next {
             Some(next) => queue.holder = next,
             None => drop(self.queues.remove(group)),

@@ -64,11 +64,11 @@ struct Window {
     places: FastMap<Place, Written>,
     last_commit: CommitId,
     /// When all its commits were answered. Until then a scan may have shown what they replace.
-    settled: Option<Moment>,
+    settled: Option<Settled>,
 }
 
 #[derive(Debug)]
-struct Moment {
+struct Settled {
     time: Time,
     wall: Wall,
     ring: Arc<Ring>,
@@ -81,7 +81,7 @@ pub struct RecentWrites {
     opened_at: Time,
     closed: VecDeque<Window>,
     /// When the last forgotten window settled.
-    horizon: Option<Moment>,
+    horizon: Option<Settled>,
     /// The clears of forgotten windows.
     old_clears: BTreeMap<Place, Hlc>,
 }
@@ -149,7 +149,7 @@ impl RecentWrites {
 
     /// Forgets the windows that settled at least `age_ms` ago.
     fn forget(&mut self, age_ms: u64, now: Time) {
-        let is_old = |moment: &Moment| moment.time.plus_ms(age_ms) <= now;
+        let is_old = |settled: &Settled| settled.time.plus_ms(age_ms) <= now;
         while self
             .closed
             .front()
@@ -183,7 +183,7 @@ impl Site {
             && is_answered_up_to(window.last_commit)
         {
             let ring = Arc::clone(self.routing.ring());
-            window.settled = Some(Moment { time: now, wall, ring });
+            window.settled = Some(Settled { time: now, wall, ring });
         }
         recent.forget(age_ms(grace_ms), now);
     }

@@ -147,14 +147,14 @@ impl Lead {
             let Some(mut batch) = self.batches.pop_front() else {
                 break;
             };
-            let is_kept = batch.due > now || self.advance(&mut batch, is_paused, site, &mut questions);
+            let is_kept = batch.due > now || self.advance_batch(&mut batch, is_paused, site, &mut questions);
             self.put_back(batch, is_kept, site);
         }
         questions
     }
 
     /// Goes on with a batch whose time has come; false if it is to be dropped.
-    fn advance(&mut self, batch: &mut Batch, is_paused: bool, site: &Site, questions: &mut Questions) -> bool {
+    fn advance_batch(&mut self, batch: &mut Batch, is_paused: bool, site: &Site, questions: &mut Questions) -> bool {
         let now = site.now.time;
         if !site.routing.is_in_time(batch.epoch, batch.place) {
             return false;
