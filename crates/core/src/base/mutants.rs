@@ -373,9 +373,9 @@ pub enum Mutant {
     FoundedTwice,
     /// The bucket of a database that was dropped comes back under its old id.
     DatabaseIdReused,
-    /// A node applies a change of a peer's presence although it has missed the one before.
+    /// A node applies a change of a peer's client registry although it has missed the one before.
     LostChangeSkipped,
-    /// Nothing shows a node that it has missed the last change of a peer's presence.
+    /// Nothing shows a node that it has missed the last change of a peer's client registry.
     LastChangeUnnoticed,
     /// A primary that is gone is named until its successor is steady.
     DeadPrimaryNamed,
@@ -397,7 +397,7 @@ pub enum Mutant {
     StalledReportTrusted,
     /// Later waiters take the element of a blocked client that a lock holds up.
     ClaimsUnranked,
-    /// The locks of a node whose connection has broken stay until they lapse.
+    /// The locks of a node whose connection has broken stay until they expire.
     LocksOutlastConnection,
     /// A secured cluster tells a removed node of its removal by a snapshot, with all its secrets.
     RemovedGetsSnapshot,

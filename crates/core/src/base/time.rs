@@ -62,7 +62,7 @@ pub struct Hlc(pub u64);
 impl Hlc {
     /// Before every write.
     pub const ZERO: Self = Self(0);
-    /// No sound clock gets here: it is the year 6429. Stamping above any lower reading never overflows.
+    /// No healthy clock gets here: it is the year 6429. Stamping above any lower reading never overflows.
     pub(crate) const IMPOSSIBLE: Self = Self(1 << 63);
 
     /// The first reading of a millisecond.
@@ -115,7 +115,7 @@ pub struct HlcClock {
     stopped_at: Hlc,
     /// A reading of a majority that was too far ahead of the wall clock. Readings near it are followed too.
     agreed: Hlc,
-    /// A majority is further ahead of the wall clock than sound clocks differ.
+    /// A majority is further ahead of the wall clock than healthy clocks differ.
     is_ahead: bool,
     /// The mark that the store was last given.
     mark: Hlc,

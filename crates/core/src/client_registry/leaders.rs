@@ -1,5 +1,6 @@
-//! The leaders of database 0's groups, for Cluster clients. Each node lists the groups that it leads in its presence
-//! table, so nodes that have no replica of a group know its leader too, and forget one that they can't reach.
+//! The leaders of database 0's groups, for Cluster clients. Each node lists the groups that it leads in its table of
+//! the client registry, so nodes that have no replica of a group know its leader too, and forget one that they can't
+//! reach.
 //!
 //! ```text
 //! 0xff | group → 1 | era | term
@@ -15,7 +16,7 @@ use crate::base::packed::{from_bytes, to_bytes};
 use crate::cluster::Cluster;
 use crate::protocol::client_registry::Change;
 
-/// The first byte of these keys. Drivers use the tags from 0 up, and pass over this one.
+/// The first byte of these keys. The driver's own keys have tags from 0 up, and it ignores this one.
 const TAG: u8 = 0xff;
 const VALUE_VERSION: u8 = 1;
 

@@ -1,5 +1,6 @@
-//! Presence: soft state about the clients of other nodes. Each node has a table, in which its driver lists
-//! subscriptions and connections, and a status that says where clients find it. Every reachable peer replicates both.
+//! Replicates the client registry: soft state about the clients of each node. A node has a table, in which its driver
+//! lists subscriptions and connections, and a status that says where clients find it. Every reachable peer keeps a copy
+//! of both.
 //!
 //! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later
 //! changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as
@@ -26,12 +27,12 @@ pub(crate) use crate::client_registry::leaders::owners;
 pub(crate) use crate::client_registry::primary::Primary;
 use crate::protocol::client_registry::Change;
 
-/// What a change counts beside its key and value.
+/// The bytes that a change counts for, beyond its key and value.
 const CHANGE_BYTES: usize = 64;
-/// In milliseconds.
+/// How often a node sends its latest version to its peers, in milliseconds.
 const HEARTBEAT_MS: u64 = 5_000;
-/// A page is asked for again after so long, in milliseconds. Each pause doubles, up to a heartbeat's: an older release
-/// never answers.
+/// An unanswered request for a page is repeated after this many milliseconds. The pause doubles each time, up to the
+/// heartbeat interval, since a node of an older release never answers.
 const ASK_AGAIN_MS: u64 = 250;
 
 /// This node's table, and how far it has followed those of its peers.
@@ -99,13 +100,13 @@ impl RegistryReplication {
         }
     }
 
-    /// This node leads these groups of database 0, each in its era and term.
+    /// Publishes which groups of database 0 this node leads, each with its era and term.
     pub(crate) fn set_led(&mut self, groups: BTreeMap<GroupId, (u64, u64)>, site: &mut Site) {
         let changes = self.led.replace(groups);
         self.change(changes, site);
     }
 
-    /// The driver changes this node's table.
+    /// Applies the driver's changes to this node's table, and sends them to the peers.
     pub(crate) fn change(&mut self, changes: Vec<Change>, site: &mut Site) {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (key, value) in changes {
@@ -135,7 +136,7 @@ impl RegistryReplication {
         );
     }
 
-    /// Follows the peers that are reachable now, and no others.
+    /// Drops the copies of unreachable peers, requests those of new ones, and sends the heartbeat when it is due.
     pub(crate) fn advance(&mut self, site: &mut Site) {
         let now = site.now.time;
         let gone = Vec::from_iter(self.peers.extract_if(.., |node, _| !site.peers.is_up(*node)));
@@ -211,7 +212,7 @@ impl Peer {
             .is_some_and(|known| known.run != version.run || known.number < version.number)
     }
 
-    /// What is known stays in force until the first page replaces it.
+    /// Starts to copy the peer's table anew. The old copy stays in force until the first page replaces it.
     fn copy_anew(&mut self, node: NodeId, site: &mut Site) {
         self.version = None;
         self.ask(node, None, ASK_AGAIN_MS, site);
@@ -234,7 +235,7 @@ impl Peer {
         if self.has_missed(page.version) {
             return self.copy_anew(from, site);
         }
-        // Changes have overtaken it. It is asked for again.
+        // Later changes have overtaken this page, so it is dropped. The request is repeated when its pause is over.
         if self.version.is_some_and(|known| known != page.version) {
             return;
         }

@@ -10,14 +10,14 @@ use crate::base::time::Time;
 /// switch makes clients connect anew.
 const STEADY_MS: u64 = 1_000;
 
-/// The node that is named, and the one that may replace it.
+/// The node that clients are told is the primary, and the one that may replace it.
 #[derive(Debug, Default)]
 pub(crate) struct Primary {
     named: Option<NodeId>,
-    /// It has ranked first since then.
+    /// Another node that ranks first, and since when it has.
     successor: Option<(NodeId, Time)>,
-    /// When the first one was named. A node that has just started has not heard all peers yet, and keeps to no early
-    /// choice.
+    /// When a primary was first named. A node that has just started has not heard all peers yet, so for [`STEADY_MS`]
+    /// it switches without delay.
     first_at: Option<Time>,
 }
 

@@ -14,7 +14,7 @@ use crate::model::quorum::{Need, QuorumSize, Replica};
 pub struct LivenessView {
     /// Members that this node can't reach.
     pub away: BTreeSet<NodeId>,
-    /// Those of them that gossip calls dead.
+    /// The unreachable members that gossip calls dead.
     pub dead: BTreeSet<NodeId>,
     /// Members whose disks take no more values.
     pub full: BTreeSet<NodeId>,
@@ -22,7 +22,7 @@ pub struct LivenessView {
     pub usage: BTreeMap<NodeId, Usage>,
     /// The voters of the cluster group.
     pub voters: Vec<NodeId>,
-    /// Those of them that are away or were removed.
+    /// The voters that are away or were removed.
     pub missing_voters: Vec<NodeId>,
     /// No leader was heard of for several elections. Voters that have lost their disks answer, and can't vote.
     pub is_leaderless: bool,
@@ -73,7 +73,7 @@ impl LivenessView {
         self.data_bytes().checked_div(copies as u64).unwrap_or(0)
     }
 
-    /// What a plan has to know.
+    /// The conditions that a plan for the ring must respect.
     #[must_use]
     pub fn conditions(&self, cluster: &Cluster) -> Conditions {
         let bytes = self.partition_bytes(cluster);

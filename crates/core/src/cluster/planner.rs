@@ -29,7 +29,7 @@ const TARGET_AWAY_MS_MAX: u64 = 300_000;
 const SPLIT_WAIT_MS: u64 = 3_000;
 /// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
 const FAREWELL_MS: u64 = 1_000;
-/// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second
+/// A task that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second
 /// number.
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
@@ -51,7 +51,7 @@ pub struct Planner {
     reassigned: Option<(Command, Time)>,
 }
 
-/// The last chore.
+/// The last task that the planner has given out.
 #[derive(Debug)]
 struct Attempt {
     decided: u64,
@@ -70,7 +70,7 @@ pub enum PlannerTask {
 }
 
 impl Planner {
-    /// What is to be done now. Call it several times a second, but not while a chore is being worked.
+    /// What is to be done now. Call it several times a second, but not while one of its tasks is being worked on.
     pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
         self.note(now, cluster, liveness);
         if let Some(command) = self.reassign_split(now, cluster, liveness) {

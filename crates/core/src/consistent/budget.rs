@@ -17,12 +17,12 @@ const LITTLE_PARTS: u64 = 64;
 /// Limits for all groups of a node together, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
-    /// Entries that stay in memory for members that lag.
+    /// Log entries that are kept in memory for followers that lag.
     pub log: u64,
-    /// Entries that are not applied yet. Pages of snapshot transfers get half as much, and the metadata of unloaded
-    /// entries twice as much.
+    /// Log entries that are not applied yet. Two more limits derive from this one: half of it for the pages of snapshot
+    /// transfers, and twice it for the metadata of entries whose data is only on disk.
     pub backlog: u64,
-    /// Queued jobs from other nodes. Blocked jobs, which wait for an element, get as much again.
+    /// Queued jobs from other nodes. Blocked jobs (such as `BLPOP`) have a second limit of the same size.
     pub jobs: u64,
 }
 
@@ -64,13 +64,13 @@ pub(crate) struct Held {
     pub unloaded: u64,
     /// The part of the log that waits only for this node's disk.
     pub unstored: u64,
-    /// At a leader: what jobs have written, from their run until it is committed, unless it is among `unstored`.
+    /// At a leader: the writes of jobs that are not committed yet, except those counted in `unstored`.
     pub undecided: u64,
     /// Pages of a snapshot transfer that are requested or being written.
     pub pages: u64,
-    /// Jobs of other nodes that wait for their turn.
+    /// Jobs from other nodes in the leader's queue.
     pub queued: u64,
-    /// Jobs that wait for an element.
+    /// Blocked jobs, which wait for an element or a lock.
     pub waiters: u64,
 }
 
@@ -107,20 +107,20 @@ pub(crate) struct Share {
     pub budget: Budget,
     /// What the other groups hold.
     pub others: Held,
-    /// How many logs the node has.
+    /// How many Raft logs the node has.
     pub logs: u64,
     /// Other groups have waited longer for the backlog budget.
     pub must_yield: bool,
 }
 
 impl Share {
-    /// For the entries of a follower. Undecided ones don't count here, or two leaders could each wait for the other's
-    /// answer.
+    /// The limit on the entries that a follower accepts. Uncommitted writes of the groups that this node leads don't
+    /// count, or two leaders could each wait for the other's acknowledgement.
     pub(crate) fn for_entries(&self) -> MemoryBudget {
         MemoryBudget::new(self.budget.backlog, self.others.unstored)
     }
 
-    /// For the writes of a leader.
+    /// The limit on the writes of a leader's jobs.
     pub(crate) fn for_writes(&self) -> MemoryBudget {
         MemoryBudget {
             must_yield: self.must_yield,
@@ -142,13 +142,13 @@ impl Share {
         left.max(self.budget.log / self.logs.max(1))
     }
 
-    /// True if unloaded entries take so much that the log must grow more slowly: with fewer entries, each for more
-    /// commands.
+    /// True if the metadata of unloaded entries, `own` bytes in this group, takes so much memory that the log must grow
+    /// more slowly: by fewer entries, each with more commands.
     pub(crate) fn is_long(&self, own: u64) -> bool {
         own > 0 && own + self.others.unloaded > self.budget.backlog / 2
     }
 
-    /// True if they take so much that it must not grow.
+    /// True if the metadata of unloaded entries takes so much memory that the log must not grow at all.
     pub(crate) fn is_overlong(&self, own: u64) -> bool {
         own > self.window_bytes() && own + self.others.unloaded > 2 * self.budget.backlog
     }
@@ -181,7 +181,7 @@ impl MemoryBudget {
         self.others + own <= self.bytes_max / 2 || (self.is_little(own) && !self.must_yield && !self.is_full(own))
     }
 
-    /// True if not even what is already in flight can be accepted.
+    /// True if the limit is exceeded, so that even entries which are already in flight must be dropped.
     pub(crate) fn is_full(self, own: u64) -> bool {
         self.others + own > self.bytes_max
     }

@@ -23,11 +23,12 @@ use crate::site::local::Origin;
 
 /// An unanswered call is resent after this many milliseconds, since a message may be lost.
 const RETRY_MS: u64 = 500;
-/// Each this many bytes of a job add that delay once more: a large job takes time to travel and to run.
+/// The retry delay grows by [`RETRY_MS`] for each this many bytes of a job: a large job takes time to travel and to
+/// run.
 const RETRY_BYTES: usize = 4 << 20;
 /// The delay grows with each retry, up to this.
 const RETRY_MS_MAX: u64 = 2_000;
-/// A node that is silent for this long therefore has no pending call.
+/// A node with a pending call resends it within this many milliseconds, so a longer silence means that it has none.
 pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a
 /// waiter whose node has forgotten it.
@@ -41,7 +42,7 @@ pub(crate) struct Leader {
     pub node: NodeId,
 }
 
-/// A job that somebody wants run. In a split bucket it may take several calls.
+/// A request to run a job. In a split bucket it may take several calls.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub origin: Origin,
@@ -49,9 +50,9 @@ pub(crate) struct Request {
     pub job: Job,
     pub needs: Needs,
     pub since: Time,
-    /// The client waits for an element until then.
+    /// A blocking command may wait for an element until then. It equals `since` for other commands.
     pub waits_until: Time,
-    /// The answer may take this many milliseconds longer.
+    /// The request times out this many milliseconds after `waits_until`.
     pub timeout_ms: u64,
     pub is_stale: bool,
 }
@@ -60,12 +61,12 @@ pub(crate) struct Request {
 struct Pending {
     request: Request,
     number: u64,
-    /// This call waits until then.
+    /// The job may block at the leader until then. If the client waits longer, a new call follows.
     wait_ends: Time,
     attempts: u64,
-    /// The client waits no longer, and `job` is empty.
+    /// The client has stopped waiting, and the job was replaced by an empty one ([`Calls::abandon`]).
     is_given_up: bool,
-    /// When it is sent again; `None` if it is to be sent now.
+    /// When the call is resent; `None` if it is to be sent now.
     retry_at: Option<Time>,
     route: Route,
 }
@@ -74,15 +75,15 @@ struct Pending {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Route {
     Leader,
-    /// A stale read that this node could not run so far.
+    /// A stale read that goes to the leader, but returns to this node once its member can serve it.
     Anyone,
-    /// A stale read that this node runs. It is not sent.
+    /// A stale read that this node's member runs. It is not sent to the leader.
     Local,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    /// Drawn anew at each boot.
+    /// Identifies this node's sessions at the leader. It is random, and differs with each boot.
     caller: u64,
     last_number: u64,
     lanes: Vec<Option<Pending>>,
@@ -91,13 +92,13 @@ pub(crate) struct Calls {
     blocking: BTreeMap<RequestId, u32>,
     /// Blocking requests that have ended, until they are removed from the index of all groups.
     pub unblocked: Vec<RequestId>,
-    /// Requests that the group has sent elsewhere, until they are routed again.
+    /// Requests that the group has redirected to other groups, until the router takes them.
     pub redirected: Vec<(Request, Redirect)>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// The stale reads that this node is to run, in order. Some may have ended.
     local: VecDeque<CallId>,
-    /// The leader to which the other calls were sent.
+    /// The leader to which calls were last sent.
     sent_to: Option<Leader>,
 }
 
@@ -113,7 +114,7 @@ impl Calls {
         self.lanes.len() - self.free.len()
     }
 
-    /// How many of its calls were made by routines, or by nobody who waits for the answer.
+    /// How many of the pending calls belong to coordinator tasks, or to nobody who awaits the answer.
     pub(crate) fn without_client(&self) -> usize {
         let origins = self.lanes.iter().flatten().map(|pending| pending.request.origin);
         origins
@@ -172,13 +173,13 @@ impl Calls {
         }
     }
 
-    /// This node can run the stale reads that wait for a leader.
+    /// Takes the stale reads that wait for the leader back to this node, whose member can serve them now.
     pub(crate) fn take_back_stale(&mut self) {
         (0..self.lanes.len() as u32).for_each(|lane| self.keep_local(lane));
     }
 
-    /// The next stale read for this node. It stays the next one until it ends or goes to the leader, so it is not lost
-    /// with the member that runs it.
+    /// The next stale read for this node's member. It stays first in the queue until it ends or goes to the leader, so
+    /// it survives if the member is replaced while running it.
     pub(crate) fn next_local(&mut self) -> Option<(CallId, &Job)> {
         loop {
             let call = *self.local.front()?;
@@ -189,12 +190,12 @@ impl Calls {
         }
     }
 
-    /// This node has failed at a stale read, and does not try it again.
+    /// Sends a stale read that has failed at this node to the leader, for good.
     pub(crate) fn send_to_leader(&mut self, call: CallId) {
         self.reroute(call, Route::Leader);
     }
 
-    /// This node can run no stale reads for now.
+    /// Sends all stale reads to the leader, because this node's member can't serve them for now.
     pub(crate) fn send_local_to_leader(&mut self) {
         while let Some(call) = self.local.pop_front() {
             self.reroute(call, Route::Anyone);
@@ -214,7 +215,7 @@ impl Calls {
             .filter(|pending| pending.number == call.number && pending.route == Route::Local)
     }
 
-    /// Makes a new call of the job in a lane.
+    /// Starts a new call, with the next sequence number, for the request in a lane.
     fn renew(&mut self, lane: u32, now: Time) {
         let Some(pending) = &mut self.lanes[lane as usize] else {
             return;
@@ -230,7 +231,7 @@ impl Calls {
         self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
     }
 
-    /// What is to be sent to the leader now.
+    /// Passes to `send` each call that is due to be sent. After a change of leader, all pending calls are due.
     pub(crate) fn take_unsent(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
             self.lanes
@@ -294,7 +295,8 @@ impl Calls {
         self.sent_to.take_if(|leader| leader.node == node);
     }
 
-    /// The link to a node lags: calls that were sent there, or their answers, may still be on their way.
+    /// Postpones retries while the link to the leader's node lags: the calls or their answers may still be on their
+    /// way.
     pub(crate) fn on_lag(&mut self, node: NodeId, now: Time) {
         if self.sent_to.is_some_and(|leader| leader.node == node) {
             let lanes = self.lanes.iter_mut().flatten();
@@ -304,8 +306,8 @@ impl Calls {
         }
     }
 
-    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the
-    /// replicas. Returns true if some call must be resent.
+    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` says how many of
+    /// the group's replicas this node reaches. Returns true if some call must be resent.
     pub(crate) fn check(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
@@ -354,7 +356,8 @@ impl Calls {
         Some((self.sent_to?.node, CallId { caller, lane, number }))
     }
 
-    /// For [`Mutant::RepeatRerouted`].
+    /// Reroutes all calls of clients, even those that were sent. Only the planted bug [`Mutant::RepeatRerouted`] does
+    /// that.
     pub(crate) fn redirect_all(&mut self, SlotRange { first, end }: SlotRange) {
         let is_of_client = |pending: &Pending| matches!(pending.request.origin, Origin::Client(_));
         for lane in 0..self.lanes.len() as u32 {
@@ -365,7 +368,7 @@ impl Calls {
         }
     }
 
-    /// The bucket was dropped.
+    /// Fails all calls, because their bucket was dropped.
     pub(crate) fn end_all(&mut self, site: &mut Site) {
         (0..self.lanes.len() as u32).for_each(|lane| self.fail(lane, Cause::NoSuchBucket, site));
     }
@@ -428,8 +431,8 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
     finish(origin, Outcome::Failed(Failure::refused(cause)), site);
 }
 
-/// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need
-/// the capacity.
+/// Delivers the outcome of a call. A client's reply goes out directly, since its calls bypass the node's admission
+/// control: while they wait for a leader or an element, other requests need the capacity.
 pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),

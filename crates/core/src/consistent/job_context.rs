@@ -1,4 +1,5 @@
-//! What the state machine is told of the node and the cluster: its language, and the circumstances of each job.
+//! What the state machine is told of the node and the cluster: its bucket's language, and the context of each job, such
+//! as the time, a random seed, limits and enabled features.
 
 use torc_txn::slots::SlotRange;
 use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
@@ -12,13 +13,13 @@ use crate::model::storage::DiskSpace;
 use crate::site::Site;
 use crate::site::background::page_at;
 
-/// It knows only the language of its bucket: any other would misread the records.
+/// A state machine for a group. It knows only the language of its bucket: any other would misread the records.
 pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site) -> Database {
     let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
     Database::new(languages.only(language_of(bucket.unwrap_or(raft_log.bucket()))))
 }
 
-/// The circumstances of a job that begins now in a group; `None` if the bucket is gone.
+/// The context of a job that begins now in a group; `None` if the bucket is gone.
 pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment> {
     let cluster = site.routing.ring().cluster();
     let (revision_min, limits) = (
@@ -39,7 +40,7 @@ pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment>
     Some(context)
 }
 
-/// Those that all groups of a bucket share.
+/// The part of a job's context that all groups of a bucket share.
 #[inline]
 pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
     let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());

@@ -5,7 +5,7 @@
 //! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  Raft log ──▶ records
 //! ```
 //!
-//! Calls gather during a turn of the node's event loop. The next `Input::Tick`, due at once, runs or forwards them.
+//! A *call* asks a group to run a *job*, a batch of commands. Calls gather until the next `Input::Tick`, due at once.
 
 mod budget;
 mod calls;

@@ -9,8 +9,8 @@ use crate::cluster::ring::Ring;
 use crate::cluster::{Part, SlotGroup};
 use crate::site::Site;
 
-/// The places whose replicas are the voters of a consistent bucket's groups, or of the one that has this key. There are
-/// none for any other bucket.
+/// The partitions whose replicas are the voters of a consistent bucket's groups. With a `key`, only that of the group
+/// which has the key. Empty for a bucket that is not consistent.
 #[must_use]
 pub fn places_of(ring: &Ring, bucket: BucketId, key: Option<&[u8]>) -> Vec<Place> {
     let cluster = ring.cluster();
@@ -21,8 +21,8 @@ pub fn places_of(ring: &Ring, bucket: BucketId, key: Option<&[u8]>) -> Vec<Place
     BTreeSet::from_iter(places).into_iter().collect()
 }
 
-/// The id of a group's records in the store. A node keeps only groups that have one: those that the ring places, and
-/// those whose logs pass [`can_read`].
+/// The bucket id under which the store keeps a group's records. Every group that a node keeps has one: either the ring
+/// places the group, or its log has passed [`can_read`](crate::consistent::can_read).
 pub(super) fn bucket_of(group: GroupId) -> BucketId {
     group.bucket().expect("the group holds a bucket")
 }

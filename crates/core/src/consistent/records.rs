@@ -30,7 +30,7 @@ pub fn is_name(name: &[u8]) -> bool {
     NAME_BYTES.contains(&name.len())
 }
 
-/// The store's name for a name, or for the bound of a range, which may be shorter.
+/// The store's key for a record's name, or for the bound of a range, which may be shorter than a name.
 pub fn key_of(bucket: BucketId, name: &[u8]) -> RecordKey {
     RecordKey::new(bucket, front_of(name), PARTITION_KEY, name.get(8..).unwrap_or_default())
 }
@@ -48,7 +48,7 @@ pub fn name_of(key: &RecordKey) -> Name {
     [&key.hash64().to_be_bytes(), key.sort_key()].concat().into()
 }
 
-/// The store's names of a bucket lie from the first of these up to the second.
+/// The range of a bucket's keys in the store. Its end is excluded.
 pub fn bounds(bucket: BucketId) -> (Bytes, Bytes) {
     let next = BucketId(bucket.0 + 1);
     (RecordKey::range_start(bucket, 0), RecordKey::range_start(next, 0))
@@ -68,7 +68,7 @@ pub(crate) fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
     records.map(|(key, record)| (name_of(key), value_of(record))).collect()
 }
 
-/// A page by names. Its damaged records are empty.
+/// Converts a page of the store for the state machine. Damaged records appear with empty values.
 pub fn named(page: &ScanPage, direction: Direction) -> torc_txn::Page {
     let mut records = of_page(page);
     records.extend(page.damaged.iter().map(|key| (name_of(key), Bytes::new())));
@@ -83,12 +83,14 @@ pub fn get(key: RecordKey, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Get { key, class: CLASS })
 }
 
-/// The value of a record, or that there is none, if the store can show that without waiting.
+/// The value of a record, `Some(None)` if there is no such record, or `None` if the store would have to wait for the
+/// disk.
 pub(crate) fn at_hand(key: &RecordKey, storage: &mut dyn AtHand) -> Option<Option<Bytes>> {
     Some(storage.at_hand(key, CLASS)?.map(|record| value_of(record)))
 }
 
-/// Asks the store for a page between two of its names, as background work: the scans of jobs don't wait behind it.
+/// Asks the store for a page between two of its keys. This is background work, so the scans of jobs don't wait behind
+/// it.
 pub fn scan(bucket: BucketId, bounds: (Bytes, Bytes), records_max: u32, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Scan {
         range: range_of(bucket, bounds),
@@ -135,7 +137,7 @@ pub(crate) fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Scan
 }
 
 /// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.
-/// Mostly the leader reads records, so those of all others are cold.
+/// Followers pass `is_cold`, since records are mostly read at the leader.
 pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_cold: bool, site: &mut Site) -> Token {
     let record = |data| {
         Arc::new(Record::Lww(LwwRecord {
@@ -155,7 +157,7 @@ pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_
     })
 }
 
-/// The data of an entry. A value of `None` removes its record.
+/// Encodes changes as the data of a log entry. A value of `None` removes its record.
 pub(crate) fn to_entry<'a>(changes: impl Iterator<Item = (&'a Name, &'a Option<Bytes>)> + Clone) -> Bytes {
     let length = |(name, value): (&Name, &Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len) + 7;
     let mut out = Vec::with_capacity(changes.clone().map(length).sum());

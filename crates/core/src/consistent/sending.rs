@@ -16,7 +16,7 @@ pub(super) fn send_about_group(to: &[NodeId], group: GroupId, message: GroupMess
     }
 }
 
-/// Passes a message for subscribers to all other nodes, at most once.
+/// Sends a published message to all reachable peers, for their subscribers. It is delivered at most once.
 pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
     let peers: Vec<NodeId> = site.peers.up().collect();
     if !peers.is_empty() {

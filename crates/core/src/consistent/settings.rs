@@ -4,13 +4,13 @@ use torc_txn::Languages;
 
 use crate::consistent::budget::Budget;
 
-/// Steps of jobs in one turn of the node: a millisecond's work, or two.
+/// How many steps a group's jobs may take in one turn of the node: one or two milliseconds of work.
 pub(crate) const TURN_STEPS: usize = 1_000;
 
 /// Node-wide settings and conditions that apply to every group.
 #[derive(Debug)]
 pub struct Settings {
-    /// What runs jobs.
+    /// The command languages that this node can run.
     pub languages: Languages,
     pub budget: Budget,
     /// A split bucket's group is split above this size, and much sooner while its bucket has few groups.

@@ -4,7 +4,8 @@
 use crate::base::time::Time;
 use crate::cluster::{Command, PartId, Step};
 
-/// How long the first proposal waits for others, in milliseconds. Updates may be held back meanwhile (`handovers.rs`).
+/// How long the first proposal waits for others, in milliseconds. Updates may be held back meanwhile
+/// (`site/handovers.rs`).
 const WAIT_MS: u64 = 5;
 /// Proposals share an entry only up to so many steps. That keeps it small enough to send.
 const STEPS_MAX: usize = 10_000;

@@ -37,12 +37,14 @@ impl Divergence {
         self.is_found |= index == log.applied() && digest != self.digest(log) && !active(Mutant::StatesUncompared);
     }
 
-    /// True once after a difference was found. The voters must then be asked, so that the leader finds it too.
+    /// Returns true once for each time that a difference was found. The caller must then send its digest to the voters,
+    /// so that the leader finds the difference too.
     pub(super) fn take_found(&mut self) -> bool {
         std::mem::take(&mut self.is_found)
     }
 
-    /// What the leader writes after it has found a difference. Without a command it waits until it finds one again.
+    /// The command with which the leader imposes its state after it has found a difference. If there is none now,
+    /// nothing happens until the difference is found again.
     pub(super) fn reconcile(&mut self, log: &MetadataLog, site: &mut Site) -> Option<Command> {
         let (after, now) = (log.applied(), site.now.time);
         if now < self.next_reconcile_at || log.raft().last().index != after {

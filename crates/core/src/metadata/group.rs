@@ -21,7 +21,7 @@ use crate::protocol::metadata::ClusterMessage;
 use crate::raft::{self, Raft};
 use crate::site::Site;
 
-/// How often a node asks another one what was decided, in milliseconds.
+/// How often a node asks a random peer for new entries, in milliseconds.
 const ASK_MS: u64 = 1_000;
 /// A node that knows of a newer ring repeats its request after so long, in milliseconds: client requests wait for the
 /// reply.
@@ -44,12 +44,12 @@ pub struct Group {
     gathering: Gathering,
     divergence: Divergence,
     ask_at: Time,
-    /// After which entry this node asked for news last, and when.
+    /// The applied index at this node's last request for a newer ring, and the time of that request.
     asked: (u64, Time),
     /// When this node last heard of a leader.
     led_at: Time,
-    /// False if this node started as the only voter, until a peer says that it knows no later entry. It does not lead
-    /// before: on a restored disk it would decide an entry a second time.
+    /// False if this node started as the only voter, until a peer says that it knows no later entry. The node does not
+    /// lead before that: on a restored disk it would decide an entry a second time.
     is_confirmed: bool,
 }
 
@@ -106,7 +106,7 @@ impl Group {
         self.metadata_log.cluster()
     }
 
-    /// The same as a snapshot, for a node that is to start its log from it.
+    /// The cluster state as a snapshot, for a node that is to start its log from it.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.metadata_log.snapshot()
@@ -148,14 +148,15 @@ impl Group {
         }
     }
 
-    /// Does the work whose time has come.
+    /// Acts on the timers that are due: Raft's own, batched proposals, the choice of voters, and the poll of a peer.
     pub fn advance(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.due() {
             return;
         }
         if site.out_of_service {
-            // As a leader it would apply nothing, and its planner would plan on an old cluster for ever.
+            // The store has failed. As a leader this node would apply nothing, and its planner would plan on an old
+            // cluster state for ever.
             self.act(site, |raft, now, _| raft.stand_aside(now));
         } else if self.is_confirmed {
             self.act(site, |raft, now, out| raft.on_time(now, out));
@@ -194,7 +195,8 @@ impl Group {
         }
     }
 
-    /// The leader's planner sees an entry only once it is on this disk. So a slow disk here holds every change up.
+    /// Hands leadership to a faster voter if this disk is slow. The leader's planner sees an entry only once it is on
+    /// the leader's disk, so a slow one holds up every change.
     fn hand_over_if_slow(&mut self, site: &mut Site) {
         let is_faster = |member_id: &raft::MemberId| {
             !site.circuits.says_slow(member_id.node)
@@ -219,7 +221,8 @@ impl Group {
         (0..count).map(draw).collect()
     }
 
-    /// This node acts on a new ring. Any message tells the others its number.
+    /// Tells some random peers that this node has a new ring. An empty message does, since every message names its
+    /// sender's ring.
     pub(crate) fn spread_news(&mut self, site: &mut Site) {
         let peers = self.draw_peers(TOLD_MAX, site);
         if !peers.is_empty() {
@@ -246,7 +249,7 @@ impl Group {
         }
     }
 
-    /// Another node asks, answers or proposes.
+    /// Handles a peer's request for entries, its reply to one, or its proposal.
     pub fn on_message(&mut self, from: NodeId, message: ClusterMessage, site: &mut Site) {
         match message {
             ClusterMessage::Ask { after, digest } => {
@@ -269,9 +272,10 @@ impl Group {
                     self.on_snapshot(snapshot, site);
                 }
             }
-            // A disk that has not been recognised may be an old one, and hold less than its node believes.
+            // Proposals count only from a peer whose disk is verified: an old disk may hold less than its node
+            // believes.
             ClusterMessage::Propose(command) if site.peers.is_introduced(from) => {
-                // Other voters pass nothing on: the sender has asked them all.
+                // A follower does not forward a proposal, since the sender has sent it to all voters.
                 if self.is_leading()
                     && command.len() <= PROPOSAL_BYTES_MAX
                     && let Some(command) = Command::from_bytes(&command)
@@ -299,7 +303,8 @@ impl Group {
         if self.is_of_this_era(snapshot.start.at.index) {
             self.metadata_log.take(snapshot, site);
         } else {
-            // The rescuer leads. A second rescue would undo what it decides.
+            // The snapshot comes from a rescue, whose node leads now. That counts as news of a leader, since a second
+            // rescue would undo what it decides.
             self.led_at = site.now.time;
             let log = snapshot.log_of(site.id, self.random.next_u64());
             self.replace(log, site);
@@ -312,7 +317,7 @@ impl Group {
 
     /// Handles a Raft message from a member that acts on the ring of this number.
     pub(crate) fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
-        // It can write no entry. If it answered, the leader would count on it.
+        // A node whose store has failed can write no entry. If it answered, the leader would count on it.
         if site.out_of_service {
             return;
         }
@@ -354,9 +359,10 @@ impl Group {
         self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
-    /// A peer remembers boots that this disk does not know, so it may have forgotten a vote. It takes a new member id,
-    /// drawn from the first of `later_boots`: the seeds of its own boots since. An id that one of those has drawn has
-    /// forgotten nothing and is kept, or each peer with an old memory would cost the group a voter again.
+    /// Takes a new member id, because a peer remembers boots that this disk does not know, so it may have forgotten a
+    /// vote. `later_boots` has the seeds of this node's boots since, and the new id is drawn from the first. An id that
+    /// one of those boots has drawn has forgotten nothing and is kept, or each peer with an old memory would cost the
+    /// group a voter again.
     pub fn forget(&mut self, later_boots: &[u64], site: &mut Site) {
         let has_drawn = |seed: &u64| drawn_member_id(site.id, *seed) == self.metadata_log.member_id();
         let may_keep_id = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);
@@ -401,7 +407,7 @@ impl Group {
         self.next = Some((site.ask_store(StoreOp::ChangeLog(Box::new(change))), log));
     }
 
-    /// Something is durable, or the store has failed; true if it was asked for here.
+    /// Handles a reply of the store; true if the request was made here.
     pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let Some((asked, log)) = &self.next else {
             return self.metadata_log.on_stored(token, is_done, site);

@@ -17,8 +17,8 @@ use crate::protocol::metadata::ClusterMessage;
 use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, MemberId, Raft, Save, Start, Stored, Timing};
 use crate::site::Site;
 
-/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets
-/// the snapshot.
+/// This many entries are kept for nodes that lag; the log is trimmed when it has twice as many. A node that lacks more
+/// gets the snapshot.
 const KEPT: u64 = 1_000;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct MetadataLog {
     timing: Timing,
     cluster: Cluster,
     applied: u64,
-    /// The start of a log that has this cluster as its snapshot.
+    /// Where a log would start that has `cluster` as its snapshot.
     shown: Start,
     /// The disk says that entries up to here are committed.
     committed: u64,
@@ -36,7 +36,7 @@ pub(crate) struct MetadataLog {
     ballot: Ballot,
     last: u64,
     start: Start,
-    /// The snapshot there is older than that.
+    /// The snapshot on disk is older than `start`, so the next write must replace it.
     is_snapshot_due: bool,
     /// A snapshot from another node, with its index. It counts once it is on the disk.
     newer: Option<(u64, Cluster)>,
@@ -46,13 +46,13 @@ pub(crate) struct MetadataLog {
     member_ids: BTreeMap<NodeId, MemberId>,
 }
 
-/// What is done once it is on the disk.
+/// A write of the log that is in flight.
 #[derive(Debug)]
 struct Write {
     token: Token,
-    /// The member is told of this save.
+    /// The number of the Raft save that this write completes, if any.
     save: Option<u64>,
-    /// The commit index that it stores.
+    /// The commit index that this write stores.
     committed: u64,
 }
 
@@ -139,7 +139,7 @@ impl MetadataLog {
                     site.send(&[message.to.node], Message::Raft(CLUSTER_GROUP, Box::new(message)));
                 }
                 Effect::Replaced(member_id) => drop(self.member_ids.insert(member_id.node, member_id)),
-                // Whoever is behind or has diverged asks, like every other node (`Group`).
+                // A voter that is behind or has diverged pulls from its peers, like every other node (`Group`).
                 Effect::Committed(_) | Effect::Confirmed(_) | Effect::Leader(_) | Effect::Behind | Effect::Diverged => {
                 }
             }
@@ -165,7 +165,7 @@ impl MetadataLog {
         self.write(Some(save.number), save.entries, site);
     }
 
-    /// Asks the disk to hold all that is known by now, and these entries after the last one.
+    /// Writes the head, and the snapshot if one is due, and appends these entries to the log on disk.
     fn write(&mut self, save: Option<u64>, entries: Vec<Entry>, site: &mut Site) {
         let (committed, cluster) = match &self.newer {
             Some((index, cluster)) => (*index, cluster),
@@ -191,7 +191,7 @@ impl MetadataLog {
         self.writes.push_back(Write { token, save, committed });
     }
 
-    /// Something is durable, or the store has failed; true if it was asked for here.
+    /// Handles a reply of the store; true if the request was made here.
     pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let Some(at) = self.writes.iter().position(|write| write.token == token) else {
             return false;
@@ -240,7 +240,8 @@ impl MetadataLog {
         }
     }
 
-    /// What follows an entry, for a node that asks; `None` if that is nothing.
+    /// The reply to a node that has applied the entries up to `after`: later entries, or else a snapshot. `None` if
+    /// this node knows nothing later.
     pub(crate) fn since(&self, after: u64) -> Option<ClusterMessage> {
         if after >= self.applied {
             return None;
@@ -284,7 +285,7 @@ impl MetadataLog {
             }
             let is_there = |member_id: &&MemberId| member_id.node == node;
             let known = self.member_ids.get(&node).or_else(|| voters.iter().find(is_there));
-            // A node answers to a wrong number with the right one.
+            // A node that is addressed by a wrong member id replies with the right one.
             known.copied().unwrap_or(MemberId { node, number: 0 })
         };
         let wanted = self

@@ -384,7 +384,7 @@ pub enum StoreError {
     /// and reading it again would not help.
     #[error("the record is damaged on disk")]
     Damaged,
-    /// The record could not be read this time: an I/O error, too many open files. It may be sound, so nothing may be
+    /// The record could not be read this time: an I/O error, too many open files. It may be intact, so nothing may be
     /// written in its place.
     #[error("the record could not be read")]
     Unreadable,

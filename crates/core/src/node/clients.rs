@@ -1,5 +1,5 @@
-//! Client routing: tells presence whether this node is ready and which groups it leads, which decides where clients are
-//! sent.
+//! Client routing: tells the client registry whether this node is ready and which groups it leads, which decides where
+//! clients are sent.
 
 use std::sync::Arc;
 

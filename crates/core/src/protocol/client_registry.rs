@@ -1,4 +1,4 @@
-//! Presence messages, which replicate each node's table of clients to its peers, and their encoding.
+//! The messages that replicate each node's part of the client registry to its peers, and their encoding.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ pub type Change = (Bytes, Option<Bytes>);
 /// One state of a node's table and status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Version {
-    /// Drawn when the node starts.
+    /// A random number, drawn when the node starts.
     pub run: u64,
-    /// How many `RegistryMessage::Changes` it has sent since.
+    /// How many `RegistryMessage::Changes` the node has sent since it started.
     pub number: u64,
 }
 
@@ -37,9 +37,9 @@ pub struct Status {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RegistryMessage {
-    /// What leads to this version from the one before it.
+    /// The changes that lead to this version from the one before it.
     Changes(Version, Status, Vec<Change>),
-    /// This is the latest version. It shows a peer that the last changes were lost.
+    /// The sender's latest version, from which a peer learns if it has missed the last changes.
     Heartbeat(Version),
     /// Asks for a page of the receiver's table after this key, or from its beginning.
     Ask(Option<Bytes>),
@@ -50,23 +50,23 @@ pub enum RegistryMessage {
     Room(Room),
 }
 
-/// What a node's clients leave for bulk requests.
+/// The capacity that a node's clients leave for bulk requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Room {
-    /// Clients of its own have made a request a moment ago. Bulk requests and those of peers don't count.
+    /// The node's own clients have made a request just now. Bulk requests and those of peers don't count.
     pub has_clients: bool,
-    /// The budget of its controller.
+    /// The rate that the node's controller allows for background work.
     pub bytes_per_second: u64,
 }
 
 /// A part of a node's table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Page {
-    /// Of the table when the page was read.
+    /// The version of the table when the page was read.
     pub version: Version,
-    /// As of that version.
+    /// The node's status in that version.
     pub status: Status,
-    /// What was asked.
+    /// The key after which the page begins, as in the request.
     pub after: Option<Bytes>,
     /// In the order of their keys.
     pub entries: Vec<Change>,
@@ -128,13 +128,13 @@ impl Topology {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Update {
     pub node: NodeId,
-    /// All that was known of it is void.
+    /// The driver must drop its copy of the node's table before it applies the changes.
     pub is_reset: bool,
-    /// What holds from now on.
+    /// New values of keys, and removals.
     pub changes: Vec<Change>,
 }
 
-/// A message ends with the change that makes it this long.
+/// A message takes no further change once it has this many bytes.
 pub(crate) const MESSAGE_BYTES: usize = 64 << 10;
 
 /// No message is longer, since keys and values are short.

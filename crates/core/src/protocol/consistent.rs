@@ -46,7 +46,8 @@ pub enum GroupMessage {
     Pulled(u64, Option<Pulled>),
     /// A pull with a digest of each record that the sender has in its range.
     Compare(Pull, Bytes),
-    /// The answer, without the records that the bits name by their digests.
+    /// The answer to `Compare`. The page leaves out the records whose digests matched; the bitmap says which digests
+    /// did.
     Compared(u64, Pulled, Bytes),
     /// The leader of a split bucket's group stops its heartbeats, in this era and at this last entry.
     Quiesce(u64, Position),
@@ -55,7 +56,7 @@ pub enum GroupMessage {
 /// Accompanies every Raft message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Header {
-    /// The group descriptor under which the sender keeps its log.
+    /// The era of the group's founding under which the sender keeps its log.
     pub era: u64,
     /// The group's time.
     pub time_ms: u64,
@@ -73,15 +74,15 @@ pub struct Header {
 /// What a node knows of a group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
-    /// `None` if it is no member.
+    /// `None` if the node is not a member.
     pub member_id: Option<MemberId>,
     /// See [`Header::era`]; 0 before the group is founded.
     pub era: u64,
     /// The highest term that it knows.
     pub term: u64,
-    /// It leads in that term.
+    /// The node leads in that term.
     pub is_leading: bool,
-    /// According to its log.
+    /// The voters according to the node's log.
     pub voters: Vec<MemberId>,
     /// The end of its log.
     pub last: Position,
@@ -114,11 +115,11 @@ pub struct CallRequest {
 /// The result of a call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// It ran.
+    /// The job has run.
     Done(Replies),
-    /// It timed out waiting for an element, and will take none later.
+    /// The job timed out waiting for an element, and will take none later.
     TimedOut(Replies),
-    /// In a split bucket: it has not run, and never will under this number.
+    /// In a split bucket: the job has not run, and never will under this call's number.
     Redirected(Redirect),
 }
 
@@ -129,9 +130,9 @@ pub struct Pull {
     pub era: u64,
     /// Matches the reply to the request.
     pub nonce: u64,
-    /// The first name in the store.
+    /// The store key at which the page begins.
     pub start: Bytes,
-    /// The first name that is not wanted.
+    /// The first store key that is not wanted.
     pub end: Bytes,
     /// The records must reflect all entries up to this one: the requester will not apply those again.
     pub at_least: u64,
@@ -142,7 +143,7 @@ pub struct Pull {
 pub struct Pulled {
     /// Names and values, in order.
     pub records: Vec<(Bytes, Bytes)>,
-    /// The page is complete below this name in the store.
+    /// The page is complete below this store key.
     pub end: Bytes,
     /// The records reflect no entry after this one.
     pub at_most: u64,

@@ -9,7 +9,7 @@ use crate::base::limits::BACKLOG_BYTES_MAX;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 
-/// What a write or read takes beside its records: the job, its entries in maps, and its answer.
+/// The memory that a write or read takes beside its records: the job, its entries in maps, and its answer.
 pub(crate) const JOB_BYTES: usize = 512;
 
 /// What the bytes are held for.
@@ -17,9 +17,9 @@ pub(crate) const JOB_BYTES: usize = 512;
 pub enum Account {
     /// Writes that wait for their records to be loaded.
     Loading,
-    /// What this node has stamped, until the store answers.
+    /// Writes that this node has stamped, until the store answers.
     Stamped,
-    /// What it merges or keeps as a hint, until the store answers.
+    /// Records that this node merges or keeps as hints, until the store answers.
     Merged,
     /// Pages of rebuilds and moves, and what tombstone GC changes, until the store answers.
     Copied,

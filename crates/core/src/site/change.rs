@@ -27,7 +27,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// About how many bytes it brings.
+    /// About how many bytes the change carries.
     #[must_use]
     pub fn weight(&self) -> usize {
         let of_base = |base: &Option<Arc<Record>>| base.as_deref().map_or(0, Record::weight);
@@ -125,17 +125,17 @@ pub enum Changed {
     Removed,
     /// Nothing was done.
     Refused(Failure),
-    /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up
-    /// again.
+    /// Nothing was done: the key was written at this clock after the put's request id had been looked up. The id must
+    /// be looked up again.
     Passed(Hlc),
-    /// Nothing was done: the local record is unreadable or the clock is unsound. Another replica can stamp it.
+    /// Nothing was done: the local record is unreadable or the clock is unhealthy. Another replica can stamp it.
     NotHere,
 }
 
 /// What a change stamped.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Stamped {
-    /// Nothing: it merged.
+    /// Nothing: the change was a merge.
     Nothing,
     /// A dot; the context that the client gets is what it sent and this.
     Dot(Dot, Context),

@@ -8,7 +8,8 @@ use crate::base::limits::CLOCK_SKEW_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
-/// A smaller step back is left to the windows, in milliseconds: it makes no clock look unsound.
+/// A step back of fewer milliseconds needs no detection: it makes no clock look unhealthy, and the estimate follows
+/// when the windows turn over.
 const STEP_MS_MIN: i64 = CLOCK_SKEW_MS_MAX as i64 / 4;
 /// Samples are steady if they differ by at most this many milliseconds.
 const JITTER_MS_MAX: u64 = 1_000;
@@ -19,9 +20,9 @@ pub(super) const STEADY_MS: u64 = 2_000;
 pub(super) struct ClockOffset {
     /// The highest sample of this window, in milliseconds.
     current: Option<i64>,
-    /// That of the window before.
+    /// The highest sample of the window before.
     before: Option<i64>,
-    /// The first of the steady, low samples that have come last, and when it came.
+    /// The first sample of the current run of steady, low ones, and when it came.
     low: Option<(i64, Time)>,
 }
 

@@ -1,5 +1,5 @@
-//! A node's clocks. Its wall clock is unsound while it is far from its peers' clocks, and then it neither stamps writes
-//! nor expires keys. Its hybrid clock leaves a high-water mark on disk, from which it resumes after a crash.
+//! A node's clocks. Its wall clock is unhealthy while it is far from its peers' clocks, and then it neither stamps
+//! writes nor expires keys. Its hybrid clock leaves a high-water mark on disk, from which it resumes after a crash.
 
 use super::Site;
 use crate::base::mutants::{Mutant, active};
@@ -16,7 +16,7 @@ const CLOCK_JUMP_MS: i64 = 500;
 const MARK_LAG_MS_MAX: u64 = 10_000;
 
 impl Site {
-    /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is stamped by it.
+    /// A step begins. If the wall clock jumped, its health is judged anew before anything is stamped by it.
     pub fn enter(&mut self, now: Now) {
         let jumped = self.has_jumped(now);
         self.clock.pass_us(now.time.0.saturating_sub(self.now.time.0));
@@ -40,7 +40,7 @@ impl Site {
         (self.jumped_at).is_some_and(|at| self.now.time < at.plus_ms(2 * STEADY_MS))
     }
 
-    /// Compares the clock with those of the peers; an unsound one stamps nothing and lets nothing expire.
+    /// Compares the clock with those of the peers; a node with an unhealthy one stamps nothing and lets nothing expire.
     pub(crate) fn judge_clock(&mut self) {
         let is_healthy = self.peers.is_clock_healthy(self.now);
         if self.clock_healthy && !is_healthy {
@@ -62,8 +62,9 @@ impl Site {
         }
     }
 
-    /// A write may be stored by a minority, whose marks alone nobody follows. So a node also marks what it has only
-    /// heard of. In an idle cluster the hybrid clocks stand still, unless they are ahead, and nothing is stored.
+    /// Renews the stored clock mark although this node has committed nothing. A write may be stored by a minority, and
+    /// after a restart nodes follow only the marks of a majority. So a node also marks readings that it has only heard
+    /// of. In an idle cluster the hybrid clocks stand still, unless they are ahead, and nothing is stored.
     pub(super) fn mark_clock_if_lagging(&mut self) {
         let can_write = !self.out_of_service && self.health.space != DiskSpace::Gone;
         if can_write && !active(Mutant::ClockMarkOnlyWithCommits) {
@@ -83,13 +84,13 @@ impl Site {
         self.clock_healthy
     }
 
-    /// The moment by which expiry is judged: nothing expires while this node's clock is unsound.
+    /// The time by which expiry is judged: nothing expires while this node's clock is unhealthy.
     #[must_use]
     pub(crate) fn expiry_wall(&self) -> Wall {
         if self.clock_healthy { self.now.wall } else { Wall(0) }
     }
 
-    /// The moment from which times to live are counted: this node's clock, or its peers' if they are far from it.
+    /// The time from which times to live are counted: this node's clock, or its peers' if they are far from it.
     #[must_use]
     pub fn agreed_wall(&self) -> Wall {
         Wall(self.now.wall.0.saturating_add_signed(-self.clock_error_ms))

@@ -21,7 +21,7 @@ const SPAN_MS: u64 = 15_000;
 /// A span ends early with so many records, which take 2.4 MB.
 const SPAN_RECORDS_MAX: usize = 200_000;
 
-/// Halves of the records' hashes.
+/// The lower halves of the hashes of the records that were collected in this span and the one before.
 #[derive(Debug, Default)]
 pub(crate) struct Collected {
     current: FastMap<u64, ()>,
@@ -52,8 +52,9 @@ impl Collected {
 }
 
 impl Site {
-    /// These records of one place, each with its hash, are being removed. What a replica removes because it leaves or
-    /// starts over is not remembered. Nor is anything beside release 0.3.0, where a record's wait holds up no other.
+    /// Remembers that these records of one place, each with its hash, are being collected. Records that a replica
+    /// removes because it leaves or starts over are not remembered. Nor is anything while nodes of release 0.3.0
+    /// remain, where one record's wait holds up no other.
     pub(crate) fn note_collected(&mut self, records: &[(RecordKey, u128)]) {
         let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));

@@ -19,7 +19,7 @@ const REPAIRS_MAX: usize = 16;
 /// How long after a repair for which a replica was missing the next one begins, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 
-/// How long after a repair was sent the record is looked at again, in milliseconds.
+/// How long after a repair was sent the record is checked again, in milliseconds.
 const CONFIRM_MS: u64 = 1_000;
 
 /// The result of a repair.

@@ -191,7 +191,8 @@ impl Deaths {
         }
     }
 
-    /// Adapts the patience to the size of the data, and returns the garbage in the slices that are due, in records.
+    /// Adapts the delay for slices with little garbage to the size of the data, and returns the garbage in the slices
+    /// that are due, in records.
     pub(crate) fn check(&mut self, now: Time) -> u64 {
         let slices = || self.places.values().flat_map(|place| &place.slices);
         let delay_ms = slices().map(|slice| slice.bytes).sum::<u64>() / (DELAY_BYTES_PER_SECOND / 1_000);

@@ -16,7 +16,7 @@ const TIMEOUT_MS: u64 = 1_000;
 pub struct Handovers {
     /// Since when the step is ready, by place and epoch.
     since: BTreeMap<(PartId, u64), Time>,
-    /// With 0 nobody waits.
+    /// How long updates and the other replicas wait for a step, in milliseconds. With 0 nobody waits.
     pub timeout_ms: u64,
 }
 
@@ -30,7 +30,7 @@ impl Default for Handovers {
 }
 
 impl Handovers {
-    /// These steps are ready now, and no others.
+    /// Replaces the set of steps that are ready. One that was ready before keeps its time.
     pub fn set(&mut self, ready: impl Iterator<Item = (PartId, u64)>, now: Time) {
         self.since = ready
             .map(|step| (step, self.since.get(&step).copied().unwrap_or(now)))

@@ -49,8 +49,8 @@ impl LinkProgress {
         self.steps.push_back(Step { sent_ms, arrived_at });
     }
 
-    /// To be asked while bytes arrive; `None` unless the link lags. The lag excuses a silence that began at the
-    /// answered time or later. An earlier one has lasted for an election timeout by the peer's own clock.
+    /// Call this while bytes arrive. If the link lags, returns the earliest start of a silence that the lag excuses. A
+    /// silence that began earlier has lasted for an election timeout by the peer's own clock.
     pub(crate) fn lag_excuses_since(&self, now: Time) -> Option<Time> {
         let (first, last) = self.steps.front().zip(self.steps.back())?;
         let since = if active(Mutant::LagExcusesForEver) {

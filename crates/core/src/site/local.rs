@@ -25,7 +25,7 @@ pub enum Origin {
     Forwarder(NodeId, OpId),
     /// A batch of this node.
     Child(OpId, usize),
-    /// A routine of this node that works on a split bucket, and which of its calls this is.
+    /// A coordinator task of this node, which works on a split bucket, and which of its calls this is.
     CoordinatorTask(u64, u32),
     /// A pipeline that this node has divided by group, and which of its parts this is.
     Part(u64, u32),

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::base::id::OpId;
 use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 
-/// The batch that a read belongs to, or else the read itself, and the read.
+/// A waiting read's key in the queue: the id of its batch (or its own, if it has none), and its own id.
 pub(crate) type WaitingRead = (OpId, OpId);
 
 /// The budget, and how much of it reads have reserved.

@@ -12,7 +12,8 @@ use crate::model::key::RecordKey;
 
 /// What follows each name: `| name | its length u16 LE | log2 of the record's weight, rounded up u8 |`.
 const TRAILER_BYTES: usize = 3;
-/// The names may take the bound of hints divided by this. One takes about a tenth of a small hint.
+/// The names may take as much memory as the limit on hints, divided by this. A name takes about a tenth of a small
+/// hint.
 const HINTS_PARTS: usize = 2;
 /// A list grows by this part of its length, so that little of the bound goes to unused capacity.
 const GROWTH_PARTS: usize = 8;

@@ -73,7 +73,8 @@ use crate::site::stats::Stats;
 /// Writes of one operation are numbered from 1 to at most this.
 const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::RESTAMPS_MAX;
 
-/// True if the attempt is that of a client's write: not of a read that writes back, nor of what nobody waits for.
+/// True if this attempt number belongs to a client's write, and not to a read's write-back or to a write that nobody
+/// waits for.
 #[must_use]
 pub(crate) fn is_of_a_write(attempt: u16) -> bool {
     (1..=WRITE_ATTEMPTS_MAX).contains(&attempt)
@@ -83,7 +84,7 @@ pub(crate) fn is_of_a_write(attempt: u16) -> bool {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LongContext {
     pub key: RecordKey,
-    /// How many entries it had.
+    /// How many entries the context had.
     pub entries: usize,
     /// When it was seen.
     pub at: Time,
@@ -105,17 +106,17 @@ pub struct Site {
     pub stamper: Stamper,
     /// Peers, sessions, clock skew.
     pub peers: Peers,
-    /// Every random choice.
+    /// The source of every random choice.
     pub random: Random,
-    /// When to wake operations.
+    /// When each operation times out.
     pub deadlines: Deadlines,
-    /// When operations look whether those that they asked have answered.
+    /// When operations check whether the nodes that they asked have answered (`Event::Check`).
     pub looks: Deadlines,
     /// How each peer answers reads.
     pub circuits: Circuits,
     /// The memory budget for read replies.
     pub memory_budget: MemoryBudget,
-    /// What unfinished work holds.
+    /// The memory that unfinished work holds.
     pub backlog: Backlog,
     /// The store's health as the driver last reported it; also slow while writes queue for long.
     pub health: StoreHealth,
@@ -132,12 +133,12 @@ pub struct Site {
     /// The writes that other replicas have missed.
     pub missed: MissedWrites,
     pub stats: Stats,
-    /// Who updates which key.
+    /// The locks that serialize the updates of each key.
     pub locks: KeyLocks,
     /// Partitions that are about to get another primary replica.
     pub handovers: Handovers,
     pub damage: Damage,
-    /// What scrubs found damaged beyond records in this step.
+    /// Damage that scrubs have found in this step, other than that of single records.
     pub corrupt: Vec<Corruption>,
     /// Work for this step.
     pub local: VecDeque<Local>,
@@ -149,20 +150,20 @@ pub struct Site {
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all replicas must have held a dead record before it is collected, in milliseconds.
     pub gc_grace_ms: u64,
-    /// A summary has come late, so until then listings ask all replicas and not only a quorum.
+    /// Until then, listings ask all replicas and not only a quorum, because a replica's summary has recently come late.
     pub summaries_late_until: Time,
-    /// What proves to tombstone GC that a record has been here for that long.
+    /// Proves to tombstone GC that a record has been here for the grace period.
     pub recent_writes: RecentWrites,
     /// What tombstone GC has just removed.
     pub(crate) collected: Collected,
     /// Where tombstone GC expects garbage.
     pub deaths: Deaths,
-    /// What contexts may hold.
+    /// The limits on the size of causal contexts.
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node runs on an older disk and does not know yet what was collected since: it stamps nothing and takes no
-    /// hints.
+    /// This node runs on an older disk and does not know yet what tombstone GC has collected since. It stamps nothing
+    /// and takes no hints.
     pub is_unsettled: bool,
     clock_healthy: bool,
     clock_error_ms: i64,
@@ -170,13 +171,13 @@ pub struct Site {
     jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
     full_disks: BTreeSet<NodeId>,
-    /// The snapshot transfers of all groups share one pace, and have used it up until then.
+    /// The snapshot transfers that this node receives share one pace, which allows no further page until then.
     pub(crate) snapshots_paid_until: Time,
-    /// When the latest of those transfers began.
+    /// When the latest snapshot transfer to this node began.
     pub(crate) snapshot_began_at: Time,
-    /// The same for the pages that this node has read for other members.
+    /// The pages that this node serves to other members share one pace, which allows no further page until then.
     pub(crate) snapshots_given_until: Time,
-    /// The same for the removal of replicas that this node has given up.
+    /// The removals of replicas that this node has given up share one pace, which allows no further page until then.
     pub(crate) clearing_paid_until: Time,
     attempts: u16,
     next_token: u64,
@@ -314,7 +315,7 @@ impl Site {
         self.attempts
     }
 
-    /// Asks replicas to read the same; each answer comes as `Event::Read`.
+    /// Sends the same read to several replicas; each answer comes as `Event::Read`.
     pub(crate) fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
         let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
         if to.contains(&self.id) {
@@ -323,7 +324,7 @@ impl Site {
         }
         let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
         if !others.is_empty() {
-            // How long a range takes says more of its length than of the peer.
+            // Only point reads are timed: how long a range takes says more of its length than of the peer.
             if matches!(want, ReadWant::Records { .. }) {
                 for &node in &others {
                     self.circuits.on_asked(node, op, number, self.now.time);
@@ -515,7 +516,7 @@ impl Site {
         self.begin_at(RunsAt::Anywhere, origin, command, deadline);
     }
 
-    /// Starts a command at `place`, because no better node would take it.
+    /// Starts a command where `runs_at` says, because no better node would take it.
     pub(crate) fn begin_at(&mut self, runs_at: RunsAt, origin: Origin, command: Command, deadline: Time) {
         self.local
             .push_back(Local::Begin(origin, Box::new(command), deadline, runs_at));
@@ -553,7 +554,7 @@ impl Site {
     pub fn ask_store(&mut self, op: StoreOp) -> Token {
         self.next_token += 1;
         let token = Token(self.next_token);
-        // The members of a bucket's group see its clients only as entries.
+        // Entries of a bucket's group count as client load: its followers see the clients in no other way.
         if matches!(&op, StoreOp::ChangeLog(log) if log.group != CLUSTER_GROUP && !log.entries.is_empty()) {
             self.background.controller.note_client(self.now.time);
         }
@@ -575,7 +576,7 @@ impl Site {
         self.local.push_back(Local::Finished(origin, outcome));
     }
 
-    /// Tells an operation something at the end of this step's queue.
+    /// Queues an event for an operation, to be delivered before this step ends.
     pub(crate) fn notify(&mut self, op: OpId, event: Event) {
         self.local.push_back(Local::Event(op, event));
     }
@@ -618,8 +619,8 @@ impl Site {
         self.notice(Notice::LostRecord { key: key.clone() });
     }
 
-    /// What the disk holds of a commit is unknown: a dot that it stamped must not be stamped again, and nothing more is
-    /// written until this node is restarted.
+    /// Takes the store out of service after a failed commit. What the disk holds of that commit is unknown, so its dots
+    /// must not be stamped again, and nothing more is written until this node is restarted.
     pub(crate) fn on_commit_failed(&mut self) {
         if !self.out_of_service {
             self.out_of_service = true;

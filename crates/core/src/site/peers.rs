@@ -19,9 +19,10 @@ const WALL_MS_MAX: u64 = 1 << 48;
 #[derive(Debug, Default)]
 struct Peer {
     connected: bool,
-    /// Its boot message came on this connection, and its disk is either the one it had or durably marked as replaced.
+    /// The peer's boot message came on this connection, and its disk is either the one it had or durably marked as
+    /// replaced.
     introduced: bool,
-    /// It has accepted this node's disk on this connection, so it answers requests.
+    /// The peer has accepted this node's disk on this connection, so it answers requests.
     accepting: bool,
     /// The two completed the handshake on an earlier connection of this boot.
     met_before: bool,
@@ -147,7 +148,7 @@ impl Peers {
         self.peers.get(&node).map_or(Liveness::Dead, |peer| peer.liveness)
     }
 
-    /// Since when that is believed.
+    /// Since when the node has had its current liveness.
     #[must_use]
     pub fn since(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.since)
@@ -328,8 +329,9 @@ impl Peers {
         skews
     }
 
-    /// True while the clocks of silent peers decide a dispute: some peer disagrees with ours, and none that is still
-    /// heard agrees. A single peer decides nothing: it may be the one that is wrong, and never return.
+    /// True while the old clock samples of silent peers must be kept to decide a dispute: some peer disagrees with this
+    /// node's clock, and none that is still heard agrees. A single peer decides nothing: it may be the one that is
+    /// wrong, and never return.
     fn needs_old_clocks(&self, now: Now) -> bool {
         let agrees = |offset| is_near(ahead_of(offset, now));
         let has_ally = self

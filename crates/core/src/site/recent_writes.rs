@@ -74,7 +74,8 @@ struct Settled {
     ring: Arc<Ring>,
 }
 
-/// Lives in memory alone: a node that restarts may be on another disk, and its wait starts over.
+/// The windows of recent writes. They are not stored: a node that restarts may be on another disk, so its wait starts
+/// over.
 #[derive(Debug, Default)]
 pub struct RecentWrites {
     open: FastMap<Place, Written>,

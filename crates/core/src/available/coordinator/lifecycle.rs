@@ -7,11 +7,11 @@ use crate::site::local::Origin;
 /// What every operation has.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Meta {
-    /// Its id, carried by every message about it.
+    /// The operation's id, carried by every message about it.
     pub id: OpId,
-    /// Who awaits its outcome.
+    /// Who awaits the operation's outcome.
     pub origin: Origin,
-    /// When it gives up.
+    /// When the operation times out.
     pub deadline: Time,
 }
 

@@ -429,7 +429,7 @@ impl Putting {
         record
     }
 
-    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
+    /// The local record is unreadable or the clock is unhealthy. Another replica takes over, unless an earlier attempt
     /// was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> OperationProgress {
         let command = Command::Put(self.command.clone());

@@ -379,7 +379,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
+    /// The local record is unreadable or the clock is unhealthy. Another replica takes over, unless an earlier attempt
     /// was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> OperationProgress {
         let command = Command::Update(self.command.clone());

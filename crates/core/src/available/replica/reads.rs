@@ -98,8 +98,8 @@ impl ReadJob {
 impl LocalReplica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
     pub(crate) fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
-        // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
-        // A scan goes on at the pace of its fastest replicas, so summaries would pile up at any other.
+        // A read of what is being written waits for the commit. On a healthy disk that is over before many have
+        // gathered. A scan goes on at the pace of its fastest replicas, so summaries would pile up at any other.
         let is_summary = matches!(want, ReadWant::Range { summary: Some(_), .. });
         if (site.health.slow || is_summary) && site.backlog.is_full(Account::Reads) {
             return asker.refuse_as(Refusal::Busy, site);

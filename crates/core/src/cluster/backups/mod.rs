@@ -1,9 +1,9 @@
 //! Backups and restores as jobs of the cluster group, one at a time. A job is a list of *tasks* in *stages*. A node
 //! claims a task of the lowest unfinished stage, and reports its result. A task whose node is away is claimed anew, so
-//! every task must be safe to run twice, also at the same time. What a task does is not the group's matter.
+//! every task must be safe to run twice, also at the same time. The group does not know what a task does.
 //!
-//! A restore fills *hidden* buckets, which have their later names, and which no request finds. One entry publishes them
-//! all. The end of the job drops those that are still hidden.
+//! A restore fills *hidden* buckets, which already have their final names, but which no request finds. One entry
+//! publishes them all. The end of the job drops those that are still hidden.
 
 mod schedule;
 
@@ -31,23 +31,25 @@ pub const TEXT_BYTES_MAX: usize = 8 << 10;
 /// The error of a job that an operator has called off.
 pub const CANCELLED: &str = "it was cancelled";
 const TASKS_MAX: usize = 4 * BUCKETS_MAX;
-/// A check is left to other nodes for so long, in milliseconds.
+/// A task that checks another one is left to other nodes for this many milliseconds. After that, the node that ran the
+/// checked task may claim it too.
 const CHECK_WAITS_MS: u64 = 2_000;
-/// A job ends if no node has taken a task for so long.
+/// A node with other settings fails a job if no node has taken a task for this many milliseconds.
 const UNCLAIMED_MS_MAX: u64 = 60_000;
-/// A scheduled backup that has failed is tried again after this, if it is not due sooner.
+/// A scheduled backup that has failed is tried again after this many milliseconds, if it is not due sooner.
 const RETRY_MS: u64 = 30 * 60_000;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Backups {
     pub job: Option<Job>,
-    /// The last job of each kind that has ended, with its error. They have no plans and results.
+    /// The last job of each kind that has ended, with its error. Their plans and the contents of their results are
+    /// dropped.
     pub ended: Vec<(Job, Option<Arc<str>>)>,
     /// The number of the last job that has begun.
     pub last_number: u64,
     /// The last backup that was whole and verified, and when it began.
     pub last_good: Option<(Arc<str>, u64)>,
-    /// A file at the target is damaged, so the next backup must build on none.
+    /// A file at the target is damaged, so the next backup must be a full one.
     pub needs_full: bool,
 }
 
@@ -60,18 +62,18 @@ pub enum JobKind {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Job {
-    /// The entry that began it.
+    /// The index of the metadata log's entry that began the job.
     pub number: u64,
     pub kind: JobKind,
     /// The ID of the backup that it writes or reads.
     pub backup: Arc<str>,
     pub began_ms: u64,
-    /// When its stage began, or when it ended.
+    /// When the job's current stage began, or when the job ended.
     pub changed_ms: u64,
-    /// A hash of target and key. A node with another one takes no task.
+    /// A hash of the backup target and key. A node whose settings have another hash takes no task.
     pub settings: u64,
     pub plan: Bytes,
-    /// By stage. The last one is alone in its stage, and ends the job.
+    /// The tasks, sorted by stage. The last one is alone in its stage, and ends the job.
     pub tasks: Vec<Task>,
     /// A restore has published its buckets, and can't be cancelled.
     pub is_published: bool,
@@ -80,7 +82,7 @@ pub struct Job {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Task {
     pub stage: u8,
-    /// It checks the task before it, so another node should run it.
+    /// This task checks the one before it, so another node should run it.
     pub is_check: bool,
     pub worker: Option<NodeId>,
     pub progress: TaskProgress,
@@ -90,9 +92,9 @@ pub struct Task {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TaskProgress {
     pub records: u64,
-    /// An estimate; `None` while there is none.
+    /// An estimate of the task's total; `None` while there is none.
     pub records_expected: Option<u64>,
-    /// Written to the target, or read from it.
+    /// The bytes written to the target, or read from it.
     pub bytes: u64,
 }
 
@@ -113,7 +115,7 @@ pub enum JobChange {
         result: Option<Bytes>,
         at_ms: u64,
     },
-    /// Without a worker it fails, since no node can do it.
+    /// Ends the job. Without a worker it must have an error: no node can do the job.
     End {
         worker: Option<NodeId>,
         error: Option<Arc<str>>,
@@ -123,7 +125,7 @@ pub enum JobChange {
     Cancel {
         at_ms: u64,
     },
-    /// A file at the target is damaged.
+    /// Makes the next backup a full one, because a file at the target is damaged.
     NeedFull,
     /// Creates a hidden bucket, unless there is one of this name.
     Hide {
@@ -204,7 +206,7 @@ impl Job {
         open.or(self.tasks.last()).map_or(0, |task| task.stage)
     }
 
-    /// What a node with these settings does next. For `idle_ms` it has seen no task begin or end.
+    /// What a node with these settings does next. `idle_ms` is how long it has seen no task begin or end.
     pub fn duty(&self, me: NodeId, settings: u64, is_away: impl Fn(NodeId) -> bool, idle_ms: u64, at_ms: u64) -> Duty {
         let stage = self.stage();
         let is_open = |(_, task): &(usize, &Task)| task.stage == stage && task.result.is_none();
@@ -235,8 +237,8 @@ impl Job {
         }
     }
 
-    /// The node that cleans up after it, if it has failed. One that has worked on it has its target, which the leader
-    /// may lack.
+    /// The node that cleans up after the job, if that has failed. It is one that has worked on the job, and so is
+    /// configured with the target, which the leader may not be.
     pub fn cleaner(&self, is_away: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         self.tasks
             .iter()
@@ -258,7 +260,7 @@ impl Job {
             && self.backup.len() <= TEXT_BYTES_MAX
     }
 
-    /// A task of the current stage that is not done, and that this node has.
+    /// The task with this number, if it is an unfinished one of the current stage and `worker` has claimed it.
     fn held(&mut self, task: u32, worker: Option<NodeId>) -> Result<&mut Task, Refusal> {
         let stage = self.stage();
         let is_held = |task: &&mut Task| task.stage == stage && task.result.is_none() && task.worker == worker;

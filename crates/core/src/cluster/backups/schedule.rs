@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 const TURN_MS: u64 = 3_000;
 /// In a larger cluster, several nodes share a turn.
 const TURNS_MAX: usize = 10;
-/// After a backup could not even begin.
+/// The pause after a backup could not even begin, in milliseconds.
 const BEGIN_AGAIN_AFTER_MS: u64 = 15_000;
 /// A backup that is due is overdue once all nodes have had their turn twice.
 const GRACE_MS: u64 = 2 * TURN_MS * TURNS_MAX as u64;
@@ -35,7 +35,7 @@ impl Schedule {
         self.due_since.is_some_and(is_turn)
     }
 
-    /// The backup could not begin at this node.
+    /// Notes that the backup could not begin at this node, which then pauses.
     pub fn on_failure(&mut self, now: Time) {
         self.not_before = now.plus_ms(BEGIN_AGAIN_AFTER_MS);
     }

@@ -5,7 +5,7 @@ use crate::base::time::Time;
 /// What the index knows of one group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct IndexEntry {
-    /// When its next turn is to end.
+    /// When the group next needs a turn.
     pub due: Time,
     pub has_log: bool,
     /// Calls of this node's clients that have no answer yet.

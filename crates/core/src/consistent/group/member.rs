@@ -1,4 +1,4 @@
-//! This node's member of a bucket's Raft group: its journal, its snapshot transfers and, while it leads, its service.
+//! This node's member of a bucket's Raft group: its Raft log, its snapshot transfers and, while it leads, its service.
 //! The leader also drives membership changes: it makes the partition's replicas the voters, and sends the log to the
 //! nodes that are to become replicas.
 
@@ -32,7 +32,7 @@ use crate::site::Site;
 
 /// The time allowed for a first election, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
-/// It asks after a random time up to this, in milliseconds.
+/// Such a member starts its next pre-vote after a random delay of up to this many milliseconds.
 const PRE_VOTE_MS: u64 = 400;
 
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl GroupMember {
         }
     }
 
-    /// Does what follows from the last event.
+    /// Runs after each event: advances the log, the snapshot transfer and, at a leader, the jobs.
     pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         if !self.raft_log.is_member() {
             return;
@@ -99,8 +99,8 @@ impl GroupMember {
         self.leadership_transfer.observe(&self.raft_log, site.now.time);
     }
 
-    /// A leader that a move takes away lets the transactions with wide locks finish first. It grants no further ones,
-    /// so the wait ends with their timeouts at the latest.
+    /// Delays the abdication of a leader that a move removes from the group, until the transactions with wide locks
+    /// have finished. It grants no further such locks, so the wait ends with their timeouts at the latest.
     fn wait_for_wide_locks(&mut self, site: &mut Site) {
         let has_one = |service: &Service| service.has_wide_transaction(&self.raft_log);
         let waits = !self.raft_log.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
@@ -109,14 +109,14 @@ impl GroupMember {
         }
     }
 
-    /// What it holds in memory.
+    /// What the member holds in memory.
     pub(crate) fn held(&self) -> Held {
         let pages = self.transfer.bytes();
         let service = self.service.as_ref().map(Service::held).unwrap_or_default();
         Held { pages, ..service }.plus(self.raft_log.held())
     }
 
-    /// True if it waits for other groups to free some of the backlog budget.
+    /// True if the member waits for other groups to free some of the backlog budget.
     pub(crate) fn is_starved(&self) -> bool {
         match &self.service {
             Some(service) => service.is_starved(&self.raft_log),
@@ -147,7 +147,7 @@ impl GroupMember {
         }
         let serves = self.raft_log.is_leading() && (self.raft_log.lack.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
-            // Nodes without a log would not hear of it until their calls are late.
+            // Callers that are not voters would not learn of the change until their calls are late, so they are told.
             let is_voter = |node: NodeId| {
                 self.raft_log
                     .raft
@@ -197,8 +197,9 @@ impl GroupMember {
         }
     }
 
-    /// Any record may show entries that the group has lost, so a snapshot transfer replaces all. Its pages reflect at
-    /// least as many entries as this member has applied, and so cover the leader's entries that it has skipped.
+    /// Handles a leader that lacks entries which this member has committed. Any record may reflect those entries, so a
+    /// snapshot transfer replaces all. Its pages reflect at least as many entries as this member has applied, and so
+    /// cover the leader's entries that it has skipped.
     fn on_diverged(&mut self, site: &mut Site) {
         let term = self.raft_log.raft.term();
         if self.diverged_in.replace(term) != Some(term) {
@@ -208,7 +209,8 @@ impl GroupMember {
         }
     }
 
-    /// Runs a few times a second.
+    /// Does the periodic work, a few times a second: elections, the sweep, dropping dead calls, membership and
+    /// leadership transfer.
     pub(crate) fn check(&mut self, site: &mut Site) {
         let now = site.now.time;
         if self.raft_log.raft.leader().is_none() && now >= self.election_fails_at {
@@ -315,13 +317,15 @@ impl GroupMember {
         status.is_leading && status.era == self.raft_log.era && status.term >= self.raft_log.raft.term()
     }
 
-    /// A member that is behind gives up its records only for those of a leader that has them all.
+    /// Handles another node's status. A member that is behind restarts its log, and so gives up its records, only for a
+    /// current leader that lacks none.
     pub(crate) fn on_status(&mut self, status: &Status, site: &mut Site) {
         if let Some(leader) = status
             .member_id
             .filter(|_| status.is_leading && status.era == self.raft_log.era && status.term < self.raft_log.raft.term())
         {
-            // Else a removed member that once stood for election would never believe its dismissal.
+            // Without this, a removed member whose term is higher, because it once stood for election, would never
+            // believe its dismissal.
             self.raft_log
                 .act(site, |raft, _, out| raft.on_older_leader(leader, out));
         }
@@ -335,7 +339,8 @@ impl GroupMember {
         }
     }
 
-    /// The records between two names of the store are damaged. The token names the write that notes it.
+    /// Marks a range of store keys as damaged, so that a snapshot transfer replaces it. The token names the write that
+    /// makes the mark durable.
     pub(crate) fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
         self.transfer.begin_again(&mut self.raft_log);
         self.service = None;
@@ -360,7 +365,7 @@ impl GroupMember {
         }
     }
 
-    /// True if a move need not wait for this member, which has this role in it.
+    /// True if the move of the group's partition need not wait for this member, whose node has this role in the move.
     pub(crate) fn has_done_its_share(&self, role: Role) -> bool {
         let (raft, member_id) = (&self.raft_log.raft, self.raft_log.member_id());
         let is_caught_up = self.raft_log.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
@@ -373,7 +378,7 @@ impl GroupMember {
         }
     }
 
-    /// When the next turn is to end.
+    /// When the member next needs a turn.
     pub(crate) fn due(&self, settings: &Settings, now: Time) -> Time {
         let service = self.service.as_ref();
         let due = service

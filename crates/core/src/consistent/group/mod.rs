@@ -38,10 +38,11 @@ use crate::site::Site;
 
 /// How often a group with pending calls is checked, in milliseconds.
 const CHECK_MS: u64 = 50;
-/// How long a founding waits for all replicas, and after how long it is proposed again, in milliseconds.
+/// The founding of a group waits this many milliseconds for all replicas before a majority suffices. It is proposed
+/// again after as long.
 const FOUNDING_MS: u64 = 500;
-/// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it
-/// stale.
+/// A bucket that is created on first use has its creation proposed again after this many milliseconds: any other
+/// decision of the cluster group makes the proposal stale.
 const CREATION_MS: u64 = CHECK_MS;
 /// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
 const HOPELESS_MS: u64 = 3_000;
@@ -56,24 +57,24 @@ pub(crate) struct BucketGroup {
     /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
-    /// Jobs of its sweep, to be routed.
+    /// Jobs that the leader's sweep wants run, until the router takes them.
     pub jobs: Vec<Job>,
-    /// A majority of the replicas, as answers name it.
+    /// The size of a majority and the number of replicas, as outcomes report them.
     majority: Answered,
     /// Since when calls have found no leader.
     leaderless_since: Time,
-    /// The memory that it held after the last event.
+    /// The memory that the group held after the last event.
     pub held: Held,
     /// What the index of all groups knows of this one.
     pub indexed: IndexEntry,
-    /// It is in the node's queue for the backlog budget.
+    /// The group is in the node's queue for the backlog budget.
     pub is_starved: bool,
-    /// When it last had a call, or another reason not to be quiescent.
+    /// When the group last had a call, or another reason not to be quiescent.
     pub used_at: Time,
-    /// It was quiescent after the last event.
+    /// The group was quiescent after the last event.
     pub was_quiescent: bool,
     pub check_at: Time,
-    /// When the next turn is to end.
+    /// When the group next needs a turn.
     pub due: Time,
 }
 
@@ -170,7 +171,7 @@ impl BucketGroup {
         self.member.is_none() && self.removal.is_none()
     }
 
-    /// About how many records this node has yet to get, or to clear out.
+    /// About how many records this node has yet to get, or to delete.
     pub(crate) fn records_left(&self) -> u64 {
         match (&self.member, &self.removal) {
             (Some(member), _) => member.transfer.records_left(&member.raft_log),
@@ -189,7 +190,7 @@ impl BucketGroup {
                 term,
                 node: member_id.node,
             });
-        // A voter hears its leader itself.
+        // A voter hears from its leader directly, so it believes a polled status only if that names a later term.
         let is_voter = || raft_log.is_some_and(|raft_log| raft_log.raft.voters().contains(&raft_log.member_id()));
         let is_news =
             |told: &Leader| (told.era, told.term) > (era, term) || !is_voter() || self.role(site) != Role::Replica;
@@ -216,7 +217,7 @@ impl BucketGroup {
         self.calls.begin(request, serves_stale, site);
     }
 
-    /// Does what follows from the last event.
+    /// Runs after each event: advances the member, sends the answers that are ready, and sets `due`.
     pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         let now = site.now.time;
         self.resume_if_used(site);
@@ -254,7 +255,8 @@ impl BucketGroup {
         };
     }
 
-    /// Gives the calls of the turn to the leader. Jobs that run together share their misses of the processor's cache.
+    /// Passes the calls of this turn to the leader together, so that their jobs share the misses of the processor's
+    /// cache.
     pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
         if site.now.time >= self.check_at {
             self.check(site);
@@ -280,7 +282,7 @@ impl BucketGroup {
     /// Ends the node's turn: sends what was batched, and acts on timers.
     pub(crate) fn end_turn(&mut self, site: &mut Site) {
         if let Some(member) = &mut self.member {
-            // First, so that the commit which the next entry's head announces is left for the next tick.
+            // This comes first, so that the batch which the next entry's head announces is left for the next tick.
             member.raft_log.apply_announced(site);
             if let Some(service) = &mut member.service {
                 service.end_turn(&mut member.raft_log, site);
@@ -333,7 +335,7 @@ impl BucketGroup {
             for (node, answers) in by_node {
                 send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
             }
-            // Last, so that the other nodes write to their clients meanwhile.
+            // This node's own clients come last, so that the other nodes can write to theirs meanwhile.
             for (call, answer) in own {
                 self.calls.on_answer(call, answer, self.majority, site);
             }
@@ -384,7 +386,8 @@ impl BucketGroup {
         }
     }
 
-    /// True if space is short, or the group may need this node, which can't be a member again before it is clear.
+    /// True if disk space is short, or if the group may need this node, which can't be a member again until its old
+    /// replica is removed.
     fn is_removal_urgent(&self, site: &Site) -> bool {
         let mut replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
         site.health.space != DiskSpace::Enough
@@ -392,7 +395,7 @@ impl BucketGroup {
             || replicas.any(|replica| !site.is_reachable(*replica))
     }
 
-    /// Does nothing unless the bucket is unused.
+    /// Proposes to create the bucket, if it is one that is created on first use and does not exist yet.
     fn propose_creation(&mut self, site: &Site) {
         if let Some(command) = site.routing.ring().cluster().to_create_unused(bucket_of(self.id)) {
             (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));

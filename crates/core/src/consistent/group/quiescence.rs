@@ -1,4 +1,5 @@
-//! Decides when a group of a split bucket is quiescent: a node may have thousands, and most have nothing to do.
+//! Decides when a group of a split bucket is quiescent, which stops its heartbeats and election timers. A node may have
+//! thousands of groups, and most have nothing to do.
 //!
 //! The leader of an idle group sends `Quiesce` in place of a heartbeat. Whatever then involves Raft at any member
 //! resumes them all, and so do a call, a new ring, and a change in the node's health or in the peers that it reaches.
@@ -18,7 +19,8 @@ use crate::site::Site;
 const IDLE_MS: u64 = 2_000;
 /// The leader of a quiescent group sweeps this often, in milliseconds.
 const SWEEP_MS: u64 = 1_000;
-/// A member resumes by itself after so many milliseconds. By then its leader should have noted the time.
+/// A member resumes by itself after this many milliseconds. By then its leader should have appended an entry to save
+/// the group's time.
 const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
 
 impl BucketGroup {
@@ -34,7 +36,8 @@ impl BucketGroup {
         }
     }
 
-    /// To be called before the work that follows from an event, which may end a call.
+    /// Resumes the group if it has calls. To be called before the work that follows from an event, since that work may
+    /// end the calls.
     pub(crate) fn resume_if_used(&mut self, site: &mut Site) {
         let has_calls = self.calls.len() > 0 || self.service().is_some_and(|service| service.queue.has_calls());
         // Followers must miss the heartbeats of a leader whose store has failed.
@@ -43,7 +46,8 @@ impl BucketGroup {
         }
     }
 
-    /// To be called after that work: a group that has resumed is looked at with each heartbeat again.
+    /// To be called after the work that follows from an event: a group that has resumed is checked with each heartbeat
+    /// again.
     pub(crate) fn check_if_resumed(&mut self, now: Time) {
         if self.was_quiescent && !self.is_quiescent() {
             (self.was_quiescent, self.check_at) = (false, self.check_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
@@ -70,7 +74,7 @@ impl BucketGroup {
         }
     }
 
-    /// Takes the place of a look while the group is quiescent, or if it becomes so now; false otherwise.
+    /// Stands in for the periodic check if the group is quiescent, or becomes so now. Returns false otherwise.
     pub(crate) fn check_quiescently(&mut self, site: &mut Site) -> bool {
         if !self.is_quiescent() && !self.quiesce_as_leader(site) {
             return false;
@@ -104,7 +108,8 @@ impl BucketGroup {
         true
     }
 
-    /// The leader is quiescent with this last entry. A follower that is not idle answers, which resumes the leader.
+    /// Handles the leader's `Quiesce`, which names its last entry. A follower that is not idle answers, which resumes
+    /// the leader.
     pub(crate) fn on_quiesce(&mut self, from: NodeId, era: u64, last: Position, site: &mut Site) {
         let may_quiesce = self.may_quiesce(site);
         let Some(member) = &mut self.member else { return };

@@ -1,6 +1,6 @@
-//! Replica removal: deletes this node's replica of a consistent bucket, first the log and then the records. A marker
-//! head that no journal can open stays on disk until the last record is gone, so the removal resumes after a restart.
-//! It goes at the pace of transfers.
+//! Replica removal: deletes this node's replica of a group, first the log and then the records. A marker stays on disk
+//! in place of the log's head until the last record is gone, so the removal resumes after a restart. It goes at the
+//! pace of transfers.
 
 use bytes::Bytes;
 use torc_txn::Progress;
@@ -15,7 +15,7 @@ use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
 
-/// The log's head during the removal.
+/// The marker that replaces the log's head during the removal. No Raft log can be opened from it.
 pub(crate) const REMOVAL_HEAD: &[u8] = &[0];
 
 #[derive(Debug)]
@@ -23,11 +23,11 @@ pub(crate) struct ReplicaRemoval {
     group: GroupId,
     /// The pending store request; `None` after it has failed.
     pub token: Option<Token>,
-    /// The records from this name on are left.
+    /// The records from this key on are left; `None` once all are deleted.
     next: Option<Bytes>,
     is_ending: bool,
     page_began_at: Time,
-    /// When the last page is paid for.
+    /// The pace allows the next page from then on.
     due: Time,
     progress: Progress,
 }
@@ -45,12 +45,12 @@ impl ReplicaRemoval {
         }
     }
 
-    /// An estimate.
+    /// About how many records are left to delete.
     pub(crate) fn records_left(&self) -> u64 {
         self.next.as_ref().map_or(0, |_| self.progress.records_left().max(1))
     }
 
-    /// Takes the next step, unless one is under way. If it rests instead, returns until when.
+    /// Takes the next step, unless one is under way. If the pace forbids that, returns when to try again.
     pub(crate) fn advance(&mut self, is_urgent: bool, site: &mut Site) -> Time {
         if self.token.is_some() {
             return Time::NEVER;
@@ -76,7 +76,7 @@ impl ReplicaRemoval {
         Time::NEVER
     }
 
-    /// The store has answered; true if nothing is left.
+    /// Handles a reply of the store; true if the removal is complete.
     pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
         self.token = None;
         if reply == StoreReply::Done {
@@ -90,7 +90,8 @@ impl ReplicaRemoval {
         false
     }
 
-    /// All groups share the rate. An operator's ceiling is for copying alone.
+    /// Counts a deleted page against the rate that all of the node's removals share. An operator's ceiling on transfers
+    /// applies only to copying.
     fn charge(&mut self, page: &ScanPage, site: &mut Site) {
         let mut weight = 0;
         for (key, record) in &page.records {
@@ -98,7 +99,7 @@ impl ReplicaRemoval {
             weight += record.weight() as u64;
         }
         let pause_us = microseconds_at(site.background.transfers.share(), weight / REMOVAL_PARTS);
-        // A page that has not waited for its turn leaves no debt.
+        // An urgent page, which did not wait for the pace, does not delay later ones either.
         if self.page_began_at >= self.due && !active(Mutant::ClearingUnpaced) {
             self.due = Time(site.clearing_paid_until.max(self.page_began_at).0 + pause_us);
             site.clearing_paid_until = self.due;

@@ -1,6 +1,6 @@
-//! Leader discovery, bootstrap and rescue. From the statuses that a group's nodes report, decides who leads, who founds
-//! the group, and who founds it anew after a majority is lost. The cluster group commits each founding, so there is one
-//! at a time.
+//! The replica status poll, for leader discovery, bootstrap and rescue. From the statuses that a group's nodes report,
+//! decides who leads, who founds the group, and who founds it anew after a majority is lost. The cluster group commits
+//! each founding, so there is one at a time.
 
 use std::collections::BTreeMap;
 
@@ -24,19 +24,19 @@ pub struct Rescue {
     pub command: cluster::Command,
     /// The group goes on with the log and the records of this node.
     pub survivor: NodeId,
-    /// Its last entry. Later ones are lost.
+    /// The survivor's last entry. Later ones are lost.
     pub last: u64,
-    /// False if it lacks records, too.
+    /// False if the survivor also lacks some records.
     pub is_caught_up: bool,
 }
 
 /// Why a group is not rescued.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoRescue {
-    /// It was never founded, or it can go on by itself.
+    /// The group was never founded, or it can go on by itself.
     #[error("a majority of its voters is not lost: start those that are down")]
     NotNeeded,
-    /// It may have the longest log.
+    /// This node has not reported its status, and may have the longest log.
     #[error("a node that may have its data has not answered: start it, or remove it with `torc cluster remove`")]
     Unheard(NodeId),
 }
@@ -106,7 +106,8 @@ impl StatusPoll {
 
     /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
     ///
-    /// The child of a split waits for all. Its keys can bear the loss of a node now, and with two voters could not.
+    /// The child of a split waits for all replicas: its keys survive the loss of a node now, and would not with only
+    /// two voters.
     pub(crate) fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
         let mut replicas = part_of(group, site)?.replicas.clone();
         replicas.retain(|node| *node == site.id || site.peers.is_known(*node));

@@ -1,5 +1,6 @@
 //! Decides when a group is short of disk space. Its leader then drops the change feed and the tables' streams, at all
-//! replicas and for good. So one full disk is no reason: the leader hands over, and the others go on without it.
+//! replicas and for good. That is too drastic for one full disk, where the leader can hand over and the others go on
+//! without it. So a shortage means that no majority has room.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -14,12 +15,13 @@ const LASTING_MS: u64 = 2_000;
 /// What a leader knows of its group's disks.
 #[derive(Debug, Default)]
 pub(crate) struct DiskShortage {
-    /// Since when its own disk is full, and so many others that no majority has room.
+    /// Since when the leader's disk has been full, along with so many others that no majority has room.
     since: Option<Time>,
 }
 
 impl DiskShortage {
-    /// Runs a few times a second. A voter that is out of reach may have room, and one that is fit to lead has.
+    /// Runs a few times a second. A voter counts as having room if it is unreachable, or reports that it is fit to
+    /// lead.
     pub(crate) fn check(&mut self, raft_log: &RaftLog, is_fit: impl Fn(NodeId) -> bool, site: &Site) {
         let is_full = |node: NodeId| site.has_full_disk(node) && site.is_reachable(node) && !is_fit(node);
         let voters = raft_log.raft.voters();

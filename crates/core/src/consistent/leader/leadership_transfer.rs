@@ -1,5 +1,5 @@
 //! Leadership transfer: decides when a leader hands its group over, and to whom. It does so when it is unfit or slow,
-//! or when its node leads more than its share of the groups (`balance.rs`).
+//! or when its node leads more than its share of the groups (`multi_raft/balance.rs`).
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ impl LeadershipTransfer {
             successors.retain(|member_id| self.timing.keeps_pace(*member_id));
         }
         if !successors.is_empty() {
-            // The groups of a node don't all go to the same one.
+            // Choosing by the group's id spreads a node's groups over the successors.
             let successor = successors[raft_log.group.0 as usize % successors.len()];
             raft_log.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         } else if self.timing.is_in_doubt() {
@@ -79,7 +79,7 @@ impl LeadershipTransfer {
         }
     }
 
-    /// True while it is open whether this leader's disk is slow.
+    /// True while it is undecided whether this leader's disk is slow.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.timing.is_in_doubt()
     }

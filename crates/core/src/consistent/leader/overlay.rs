@@ -8,8 +8,8 @@ use torc_txn::{Name, Page, Range};
 
 use crate::consistent::records;
 
-/// A name after its first eight bytes as a number, which sorts the same. They hold a hash, so a search mostly compares
-/// numbers.
+/// A name, preceded by its first eight bytes as a number. The order is that of the names. Those bytes hold a hash, so a
+/// search mostly compares numbers.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Ranked(u64, Name);
 
@@ -21,12 +21,12 @@ impl Ranked {
 
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
-    /// What the next entry will hold.
+    /// The writes that will form the next entry. `None` deletes a record.
     open: BTreeMap<Ranked, Option<Bytes>>,
     open_bytes: usize,
-    /// What entries hold, with the last entry that wrote each record.
+    /// The writes of proposed entries, each with the index of the last entry that wrote the record.
     logged: BTreeMap<Ranked, (u64, Option<Bytes>)>,
-    /// No entry up to this one has a record there.
+    /// The writes of all entries up to this one have been dropped from `logged`.
     forgotten: u64,
 }
 
@@ -58,7 +58,7 @@ impl Overlay {
         }
     }
 
-    /// The next entry has at most so many bytes of records; 0 if there is nothing to log.
+    /// An upper bound on the bytes of records in the next entry; 0 if there is nothing to log.
     pub(crate) fn open_bytes(&self) -> usize {
         self.open_bytes
     }
@@ -68,7 +68,7 @@ impl Overlay {
         records::to_entry(self.open.iter().map(|(name, value)| (&name.1, value)))
     }
 
-    /// The open entry was appended at this index.
+    /// Notes that the open writes were appended to the log at this index.
     pub(crate) fn on_logged(&mut self, index: u64) {
         self.open_bytes = 0;
         for (name, value) in std::mem::take(&mut self.open) {
@@ -76,7 +76,8 @@ impl Overlay {
         }
     }
 
-    /// The store shows all entries up to this one, and no older read of it is open.
+    /// Drops the writes of entries up to `stored`. The store must show them all, and no older read of the store may be
+    /// open.
     pub(crate) fn forget(&mut self, stored: u64) {
         if stored > self.forgotten {
             self.forgotten = stored;

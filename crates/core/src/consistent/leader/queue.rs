@@ -18,7 +18,7 @@ use crate::consistent::calls::WAIT_MS_MAX;
 use crate::protocol::consistent::CallRequest;
 use crate::site::Site;
 
-/// What a job, and each signal that it waits for, take in memory beside their bytes.
+/// The memory that a job takes beyond its bytes, and that each signal takes for which it waits.
 const OVERHEAD_BYTES: usize = 256;
 
 /// A waiter above this size is large: it has more than about a dozen keys. Large ones leave half of the memory budget
@@ -63,12 +63,12 @@ pub(crate) struct QueuedCall {
     pub call: CallId,
     pub job: Job,
     pub wait_ends: Time,
-    /// Its caller has given up by then.
+    /// The caller has given up by then, so the job must not begin later.
     deadline: Time,
     rank: Rank,
-    /// What it takes of the queue's memory until its turn.
+    /// The bytes that the call counts against the queue's budget until it first runs.
     ready_bytes: usize,
-    /// It runs because of the first of the queue's signals.
+    /// The call was woken by the signal at the front of the queue's `signals`.
     is_woken: bool,
     blocking: Blocking,
     since_wall_ms: u64,
@@ -100,15 +100,15 @@ pub(crate) struct Queue {
     waiting_bytes: usize,
     by_signal: BTreeSet<(Bytes, Rank)>,
     by_end: BTreeSet<(Time, Rank)>,
-    /// Signals that were given, each with the first rank that it has not reached yet.
+    /// Raised signals, each with the rank from which it has yet to wake waiters.
     signals: VecDeque<(Bytes, Rank)>,
-    /// Signals that are given again at these times.
+    /// Signals that are raised again at these times.
     postponed: VecDeque<(Time, Bytes)>,
 }
 
 impl Queue {
-    /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in
-    /// its memory anyway.
+    /// Enqueues a call. A full queue drops it, and the caller will resend it. Calls of this node's clients are never
+    /// dropped, since their jobs are in its memory anyway.
     pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&request.call) {
@@ -140,7 +140,7 @@ impl Queue {
         self.ready.push_back(queued);
     }
 
-    /// The task that runs next.
+    /// The call that runs next: a woken waiter, else one whose wait has ended, else the oldest new call.
     pub(crate) fn pop(&mut self, now: Time) -> Option<QueuedCall> {
         while let Some((_, signal)) = self.postponed.pop_front_if(|first| first.0 <= now) {
             self.signal(vec![signal]);
@@ -157,7 +157,7 @@ impl Queue {
         }
     }
 
-    /// Like `pop`, but only if that task is read-only. Used while writes are held back.
+    /// Like `pop`, but only if that call is read-only. Used while writes are held back.
     pub(crate) fn pop_read(&mut self, now: Time) -> Option<QueuedCall> {
         while self.first_woken().is_none() {
             let queued = self.ready.pop_front_if(|queued| !queued.job.may_write())?;
@@ -169,7 +169,7 @@ impl Queue {
         None
     }
 
-    /// False if nobody waits for the task any more. It is closed then.
+    /// False if nobody waits for the call any more. A call that is past its deadline is closed here.
     fn is_wanted(&mut self, queued: &QueuedCall, now: Time) -> bool {
         if self.is_open(queued) && now > queued.deadline {
             self.close(queued.call);
@@ -182,12 +182,12 @@ impl Queue {
         !self.open.is_empty()
     }
 
-    /// True if a task may be ready to run.
+    /// True if a call may be ready to run.
     pub(crate) fn has_work(&self) -> bool {
         !self.ready.is_empty() || !self.signals.is_empty()
     }
 
-    /// Frees the tasks that nobody waits for any more.
+    /// Frees the new calls that nobody waits for any more.
     pub(crate) fn drop_late(&mut self, now: Time) {
         self.ready.retain(|queued| {
             let is_open = self.open.get(&queued.call) == Some(&queued.rank);
@@ -231,15 +231,15 @@ impl Queue {
         self.end_wait(rank)
     }
 
-    /// False once the task's call has been cancelled or closed.
+    /// False once the call has been cancelled or closed.
     pub(crate) fn is_open(&self, queued: &QueuedCall) -> bool {
         self.open.get(&queued.call) == Some(&queued.rank)
     }
 
-    /// A task has found nothing, and waits for one of these signals.
+    /// Parks a blocking call that has found no element, until one of these signals is raised or its wait ends.
     pub(crate) fn wait(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, share: &Share) {
         if std::mem::take(&mut queued.is_woken) {
-            // The key is empty again.
+            // The key is empty again, so the signal need not wake further waiters.
             self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
         }
         queued.blocking = Blocking::AfterWait;
@@ -247,7 +247,7 @@ impl Queue {
         self.park(queued, signals, until, share);
     }
 
-    /// A task has met a lock. It waits for this signal for as long as its caller does.
+    /// Parks a call that has met a lock, until this signal is raised or its caller's deadline passes.
     pub(crate) fn block(&mut self, mut queued: QueuedCall, signal: Bytes, share: &Share) {
         queued.is_woken = false;
         if queued.blocking == Blocking::AfterWait {
@@ -268,7 +268,8 @@ impl Queue {
             share.budget.jobs
         };
         if share.others.waiters + (self.waiting_bytes + bytes) as u64 > bytes_max {
-            // It looks for an element each time its caller resends it.
+            // There is no memory to park the call. It runs again, and may find an element, each time its caller resends
+            // it.
             return self.close(queued.call);
         }
         self.waiting_bytes += bytes;
@@ -278,8 +279,8 @@ impl Queue {
         self.waiters.insert(queued.rank, Waiter { queued, signals, until });
     }
 
-    /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
-    /// all retry for it.
+    /// Postpones a signal whose element exceeded the reply budget of the call that it woke. The same would happen to
+    /// the other waiters, which should not all retry for it.
     pub(crate) fn on_no_room(&mut self, queued: &QueuedCall, now: Time) {
         if let Some((signal, _)) = self
             .signals
@@ -299,7 +300,7 @@ impl Queue {
         Some(queued)
     }
 
-    /// A job has added elements.
+    /// Raises these signals, because a job has added elements.
     pub(crate) fn signal(&mut self, signals: Vec<Bytes>) {
         self.signals
             .extend(signals.into_iter().map(|signal| (signal, Rank::FIRST)));
@@ -311,14 +312,15 @@ impl Queue {
         self.signal(signals.into_iter().collect());
     }
 
-    /// A call is answered, or nobody waits for it any more.
+    /// Forgets a call that is answered, or that nobody waits for any more.
     pub(crate) fn close(&mut self, call: CallId) {
         if let Some(rank) = self.open.remove(&call) {
             self.end_wait(rank);
         }
     }
 
-    /// Some nodes may be dead, so their clients must take no elements. One that lives asks again.
+    /// Drops the calls of nodes that may be dead, so that no element is popped for a client that is gone. A node that
+    /// is alive resends its calls.
     pub(crate) fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
         let all = self.waiters.values().map(|waiter| &waiter.queued).chain(&self.ready);
         let calls: Vec<CallId> = all
@@ -328,7 +330,7 @@ impl Queue {
         calls.into_iter().for_each(|call| self.close(call));
     }
 
-    /// When the next wait ends, or a signal is given again.
+    /// When the next wait ends, or a signal is raised again.
     pub(crate) fn due(&self) -> Time {
         let end = self.by_end.first().map_or(Time::NEVER, |first| first.0);
         self.postponed.front().map_or(end, |first| first.0.min(end))

@@ -1,10 +1,10 @@
 //! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A
 //! service lives for one term.
 //!
-//! Jobs run one at a time on the latest records, committed or not. The writes of one turn's jobs become one entry, and
-//! their answers are sent when it is committed. If they wrote nothing, the answers wait until all earlier entries are
-//! committed and a majority has acknowledged a new heartbeat, as in ReadIndex. Either way a majority followed this
-//! leader after the jobs had run.
+//! Jobs run one at a time on the latest records, committed or not. The jobs of one turn form a *round*. Its writes
+//! become one entry, and its answers are sent when that is committed. A round without writes waits until all earlier
+//! entries are committed and a majority has acknowledged a new heartbeat ([`ReadIndex`]). Either way a majority
+//! followed this leader after the jobs had run.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -33,16 +33,18 @@ use crate::site::Site;
 
 /// The most rounds in flight. Meanwhile the next one is batched.
 const ROUNDS_MAX: usize = 2;
-/// While a job waits for the disk, so many of its later records are loaded, and the first ones of so many later jobs.
+/// While a job waits for the disk, up to this many of its later records are prefetched, and the first records of as
+/// many later jobs.
 const LOOK_AHEAD: usize = 64;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
 /// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
 const LONG_LOG_GAP_MS: u64 = 10;
-/// What writers owe the sweep begins no piece once it has held up the next job for so many milliseconds.
+/// Writers that outrun the expiry sweep owe it extra pieces of work. No further piece begins once they have held up the
+/// next job for this many milliseconds.
 const OWED_MS_MAX: u64 = 20;
 
-/// Answers that leave together.
+/// The results of a batch of jobs, which are released together.
 #[derive(Debug, Default)]
 pub(crate) struct Round {
     pub answers: Vec<(NodeId, CallId, Answer)>,
@@ -50,9 +52,9 @@ pub(crate) struct Round {
     /// See [`Done::jobs`].
     pub jobs: Vec<Job>,
     bytes: usize,
-    /// They wait for this entry to be committed.
+    /// The round waits for this entry to be committed.
     index: u64,
-    /// And for this heartbeat to be confirmed.
+    /// The round also waits for this heartbeat to be confirmed; 0 if it has an entry of its own.
     heartbeat: u64,
     /// See [`Running::may_end_wide_lock`].
     may_end_wide_lock: bool,
@@ -64,16 +66,16 @@ impl Round {
     }
 }
 
-/// The job that runs.
+/// The running job.
 #[derive(Debug)]
 struct Running {
     /// `None` for the expiry sweep.
     queued: Option<QueuedCall>,
     deadline: Time,
     state: State,
-    /// The records that it will probably read, as far as they were not asked for.
+    /// The records that the job will probably read, and that have not been prefetched yet.
     ahead: Vec<RecordKey>,
-    /// The store was told of them.
+    /// The store has been told which records are ahead.
     has_told: bool,
     /// The job may prepare or end a wide lock, for which a transfer of leadership waits.
     may_end_wide_lock: bool,
@@ -91,14 +93,15 @@ pub(crate) struct Service {
     pub term: u64,
     pub queue: Queue,
     pub read_index: ReadIndex,
-    /// It is time to look for expired keys and the like.
+    /// The sweep, which deletes expired keys and does other upkeep, has work or is due to check for some.
     pub is_sweep_due: bool,
-    /// Entries proposed.
+    /// How many entries this service has proposed.
     pub proposals: u64,
-    /// The nodes whose calls it has taken.
+    /// The nodes whose calls this service has taken.
     pub callers: BTreeSet<NodeId>,
     pub disk_shortage: DiskShortage,
-    /// In a split bucket: the first entry of this term up to which the log is known to give the group its slots.
+    /// In a split bucket: the index of this term's first round at which the group had its slots. A member that has the
+    /// log up to there knows of them.
     pub filled_at: Option<u64>,
     bucket: BucketId,
     /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
@@ -110,15 +113,15 @@ pub(crate) struct Service {
     has_swept: bool,
     /// See [`OWED_MS_MAX`].
     owed_until: Time,
-    /// The last arrival whose first record was loaded into the store's cache.
+    /// The arrival number of the last queued job whose first record was loaded into the store's cache.
     looked_ahead: u64,
-    /// The same for the processor's cache.
+    /// The arrival number of the last queued job whose first record was prefetched into the processor's cache.
     prefetched: u64,
     gathering: Round,
-    /// Answers that wait for nothing.
+    /// Provisional answers, which leave without waiting for an entry or a heartbeat: their callers check them later.
     provisional: Round,
     rounds: VecDeque<Round>,
-    /// The next entry waits until then.
+    /// The next entry is not proposed before then.
     next_entry_at: Time,
 }
 
@@ -150,7 +153,7 @@ impl Service {
         }
     }
 
-    /// A call arrives. Another node's job is dropped if the group's language can't read it.
+    /// Queues a call. Another node's job is dropped if the group's language can't read it.
     pub(crate) fn take(&mut self, from: NodeId, mut request: CallRequest, share: &Share, site: &Site) {
         if from != site.id {
             let Some(job) = self.database.languages().check(request.job) else {
@@ -168,7 +171,8 @@ impl Service {
         self.is_sweep_due |= self.database.on_cancelled(call);
     }
 
-    /// What it holds in memory beside the log. The job that runs stands for what it will write.
+    /// The memory that the service holds beside the log. The size of the running job is the estimate for what it will
+    /// write.
     pub(crate) fn held(&self) -> Held {
         let queued = self.running.as_ref().and_then(|running| running.queued.as_ref());
         let job_bytes = queued.map_or(0, |queued| queued.job.as_bytes().len());
@@ -178,7 +182,7 @@ impl Service {
         }
     }
 
-    /// What its writes hold until they are in the records.
+    /// The memory that this leader's writes hold until they are applied.
     fn backlog_bytes(&self, raft_log: &RaftLog) -> u64 {
         let held = self.held().plus(raft_log.held());
         held.unstored + held.undecided
@@ -190,20 +194,21 @@ impl Service {
             || active(Mutant::IgnoresBackpressure)
     }
 
-    /// True if its jobs wait because of what other groups hold.
+    /// True if this group's jobs wait because other groups hold the backlog budget.
     pub(crate) fn is_starved(&self, raft_log: &RaftLog) -> bool {
         let (budget, own) = (raft_log.share.for_writes(), self.backlog_bytes(raft_log));
         self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
     }
 
-    /// True if the job that runs has done so for a while.
+    /// True if the running job began at least [`LONG_JOB_MS`] ago.
     pub(crate) fn is_in_long_job(&self, now: Time) -> bool {
         let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
         self.running.as_ref().is_some_and(is_long)
     }
 
-    /// True if a transfer of leadership would abort a transaction with a wide lock. That holds beyond the job that
-    /// prepares or ends the lock, until its round is over: a leader that hands over begins no further round.
+    /// True if a transfer of leadership would abort a transaction with a wide lock, which covers a range of slots. That
+    /// holds beyond the job that prepares or ends the lock, until its round is over: a leader that hands over begins no
+    /// further round.
     pub(crate) fn has_wide_transaction(&self, raft_log: &RaftLog) -> bool {
         let is_awaited = |round: &Round| round.may_end_wide_lock && !round.is_over(raft_log, &self.read_index);
         self.database.holds_wide_lock()
@@ -251,7 +256,7 @@ impl Service {
         }
     }
 
-    /// The first records of the next jobs that have arrived after one, and the last arrival among them.
+    /// The first records of the queued jobs whose arrival numbers are above `before`, and the last of those numbers.
     fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
         let (mut keys, mut last) = (Vec::new(), before);
         for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
@@ -316,7 +321,8 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        // The expiry sweep gets one piece of each round, what writers owe it, and all the time that clients leave.
+        // The expiry sweep does one piece of work in each round, the pieces that writers owe it, and more while no
+        // client waits.
         let queued = if !self.may_write(raft_log) {
             Some(self.queue.pop_read(now)?)
         } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
@@ -476,12 +482,12 @@ impl Service {
         has_gathered && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
     }
 
-    /// Jobs may do another turn's work.
+    /// Renews the allowance of steps for a new turn of the node.
     pub(crate) fn renew_steps(&mut self) {
         self.steps_left = TURN_STEPS;
     }
 
-    /// Ends the node's turn: sends what was batched to the other members.
+    /// Ends the node's turn: closes the gathered round, and proposes its entry or sends its heartbeat.
     pub(crate) fn end_turn(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.look_ahead(site);
         if !self.has_round(raft_log) || site.now.time < self.next_entry_at {
@@ -552,10 +558,11 @@ impl Service {
         Some(round)
     }
 
-    /// When the next turn is to end.
+    /// When the service next needs a turn.
     pub(crate) fn due(&self, raft_log: &RaftLog, now: Time) -> Time {
         let may_run_job = self.running.is_none() && self.may_begin(raft_log) && self.may_write(raft_log);
-        // Provisional answers may have filled a round, and left.
+        // Jobs can be ready although steps are left: provisional answers may have filled the round, and have left
+        // since.
         if self.steps_left == 0 || (may_run_job && self.queue.has_work()) {
             now
         } else if self.has_round(raft_log) {

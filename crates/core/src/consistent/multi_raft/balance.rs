@@ -18,7 +18,7 @@ use crate::site::Site;
 /// The most leadership transfers per heartbeat: each costs all members of its group a few syncs.
 const STEP_GROUPS_MAX: usize = 4;
 
-/// The groups that are balanced together: those of this split bucket, or else of all whole ones.
+/// Names the groups that are balanced together: those of one split bucket, or with `None` those of all whole buckets.
 type Class = Option<BucketId>;
 
 #[derive(Debug, Default)]
@@ -30,7 +30,8 @@ pub(crate) struct Balance {
 }
 
 impl Balance {
-    /// Each group in turn prefers the replica that has the fewest groups so far: of its class, then of all.
+    /// Assigns the preferred leaders. Each group in turn gets the replica that has the fewest groups of its class so
+    /// far, and in a tie the fewest of all.
     pub(crate) fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
         let mut counts: BTreeMap<(Class, NodeId), usize> = BTreeMap::new();
         let mut totals: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -62,9 +63,9 @@ impl Balance {
         for (_, (class, _)) in leading.clone() {
             *counts.entry(class).or_default() += 1;
         }
-        // Transferring its only group would even out nothing.
+        // A node keeps at least one group: transferring its only one would even out nothing.
         let steps_max = counts.values().sum::<usize>().saturating_sub(1).min(STEP_GROUPS_MAX);
-        // A split starts over at a new leader of its parent.
+        // A group that is being split keeps its leader, since the split would start over at a new one.
         let splits = site.routing.ring().cluster().splits();
         let parents = Vec::from_iter(
             splits

@@ -1,5 +1,6 @@
-//! Drives this node's [`CoordinatorTask`]s: the transactions of its clients, and its chores in split buckets. It makes their
-//! calls, wakes them, and answers a client by its deadline.
+//! Drives this node's coordinator tasks, which work on split buckets from outside their groups: the transactions and
+//! feed requests of its clients, and its background tasks. It makes their calls, wakes them, and answers a client by
+//! its deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -25,16 +26,16 @@ use crate::protocol::effect::Effect;
 use crate::site::Site;
 use crate::site::local::Origin;
 
-/// A transaction that holds no more than this is never refused for lack of memory.
+/// A transaction that holds no more bytes than this is never refused for lack of memory.
 const SMALL_BYTES_MAX: u64 = 16 << 10;
 const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader, or its slots stayed locked. Try \
     again; `torc cluster status` names the groups that have stopped";
 
-/// What a node does for a group that it leads. It does each once at a time.
+/// Work that a node does for a group that it leads. No two equal tasks run at the same time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum BackgroundTask {
     Recovery(GroupId, Errand),
-    /// The parent and the child.
+    /// Splits the first group, the parent, and fills the second, the child.
     Split(GroupId, GroupId),
     Measure(GroupId),
 }
@@ -45,9 +46,9 @@ struct Client {
     since: Time,
     deadline: Time,
     may_write: bool,
-    /// Its job may have taken effect.
+    /// The client's job may have taken effect.
     is_in_doubt: bool,
-    /// It has gone, and is told nothing unless its job has taken effect.
+    /// The client has stopped waiting, and gets a result only if its job has taken effect.
     has_given_up: bool,
 }
 
@@ -55,10 +56,10 @@ struct Client {
 struct Running {
     task: Routine,
     bucket: BucketId,
-    /// `None` once it has its answer.
+    /// `None` for a background task, and once the client has its answer.
     client: Option<Client>,
     background: Option<BackgroundTask>,
-    /// Its place in the schedule.
+    /// When the task next runs; its key in the schedule.
     due: Time,
 }
 
@@ -69,7 +70,7 @@ pub(crate) struct CoordinatorTasks {
     schedule: BTreeSet<(Time, u64)>,
     blocking: BTreeMap<RequestId, u64>,
     background: BTreeSet<BackgroundTask>,
-    /// What their jobs hold together.
+    /// The memory that all running tasks hold together.
     held_bytes: u64,
 }
 
@@ -86,7 +87,8 @@ impl CoordinatorTasks {
         self.background.contains(background)
     }
 
-    /// Splits and their measurements share what the clients leave. An operator's ceiling could keep one from ending.
+    /// Sets the pace of a split or a measurement. They share equally the rate that the clients leave. An operator's
+    /// ceiling does not apply, since it could keep one from ever ending.
     fn set_pace(&mut self, id: u64, site: &Site) {
         let is_paced = |background: &BackgroundTask| {
             !matches!(background, BackgroundTask::Recovery(..)) && !active(Mutant::SplitUnpaced)
@@ -140,7 +142,7 @@ impl CoordinatorTasks {
         }
     }
 
-    /// Fails the routine's client, unless that has its answer.
+    /// Answers the task's client with a failure, unless it has its answer already.
     fn fail(&mut self, id: u64, site: &mut Site) {
         let Some(Running {
             client: Some(client),
@@ -168,7 +170,7 @@ impl CoordinatorTasks {
         self.answer(id, Outcome::Failed(Failure { cause, certainty }), site);
     }
 
-    /// The client of a blocking request has gone. If its job may have taken an element, it still gets that.
+    /// The client of a blocking request has gone. If its job may have taken an element, the element is still delivered.
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         let Some(&id) = self.blocking.get(&request) else { return };
         if let Some(running) = self.running.get_mut(&id) {
@@ -180,7 +182,7 @@ impl CoordinatorTasks {
 }
 
 impl Groups {
-    /// Begins a routine for a job in a split bucket.
+    /// Begins a coordinator task for a client's job in a split bucket.
     pub(super) fn begin_task(&mut self, request: Request, site: &mut Site) {
         let (now, bucket) = (site.now.time, request.bucket);
         if self.tasks.len() >= CALLS_MAX {
@@ -204,7 +206,7 @@ impl Groups {
         let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
         let since_ms = Some(request.since.0 / 1_000);
         let task = if request.job.language() == FEED_LANGUAGE {
-            // A wait for changes gives no precedence for locks.
+            // The time that a client has waited for changes gives it no precedence for locks.
             let since_ms = since_ms.filter(|_| !request.may_block());
             Routine::feed(map, context, request.job, since_ms, wait_ms)
         } else {
@@ -222,7 +224,7 @@ impl Groups {
         self.tasks.add(task, bucket, Some(client), None, now);
     }
 
-    /// Does nothing if the chore is under way.
+    /// Begins a background task, unless the same one is under way.
     pub(super) fn begin_background_task(
         &mut self,
         background: BackgroundTask,
@@ -242,7 +244,7 @@ impl Groups {
         Some((self.router.map(bucket)?.clone(), bucket_context(bucket, limits, site)?))
     }
 
-    /// A call of a routine has ended.
+    /// Gives a task the outcome of one of its calls.
     pub(crate) fn on_task_call(&mut self, id: u64, call: u32, outcome: &Outcome, site: &mut Site) {
         let Some(running) = self.tasks.running.get_mut(&id) else {
             return;
@@ -256,7 +258,7 @@ impl Groups {
         self.tasks.wake_at(id, site.now.time);
     }
 
-    /// Each that is due takes one step.
+    /// Runs one step of each task that is due.
     pub(super) fn run_tasks(&mut self, site: &mut Site) {
         let due = self.tasks.schedule.iter().take_while(|(due, _)| *due <= site.now.time);
         for id in Vec::from_iter(due.map(|(_, id)| *id)) {
@@ -276,7 +278,7 @@ impl Groups {
         let held = if is_over { 0 } else { running.task.held_bytes() as u64 };
         let others = self.tasks.held_bytes - held_before;
         self.tasks.held_bytes = others + held;
-        // One alone may exceed the budget, as a job at a leader may.
+        // A single task may exceed the budget, as a single job at a leader may.
         let is_too_much = held > held_before.max(SMALL_BYTES_MAX) && others > self.settings.budget.jobs;
         let due = Time(running.task.due_ms().saturating_mul(1_000)).min(Time::NEVER);
         for report in reports.unwrap_or_default() {

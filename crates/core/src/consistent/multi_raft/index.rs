@@ -11,7 +11,7 @@ use crate::consistent::group::index_entry::IndexEntry;
 
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    /// Who waits for which answer of the store.
+    /// The group that waits for each reply of the store.
     pub tokens: FastMap<Token, GroupId>,
     /// The group of each blocking request.
     pub blocking: FastMap<RequestId, GroupId>,
@@ -21,7 +21,7 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// A group has made the store requests with the tokens after `before`, up to `last`.
+    /// Notes that a group has made the store requests with the tokens after `before`, up to `last`.
     pub(crate) fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
         self.tokens
             .extend((before.0 + 1..=last.0).map(|token| (Token(token), group)));
@@ -52,7 +52,7 @@ impl Index {
         self.calls = self.calls + new.calls - old.calls;
     }
 
-    /// The groups whose turn is to end, by id.
+    /// The groups that need a turn now, in the order of their ids.
     pub(crate) fn due_at(&self, now: Time) -> Vec<GroupId> {
         let due = self.schedule.iter().take_while(|(due, _)| *due <= now);
         let mut groups: Vec<GroupId> = due.map(|(_, group)| *group).collect();

@@ -58,7 +58,7 @@ pub struct Groups {
     logs: u64,
     /// Groups that wait for others to free some of the backlog budget, the longest wait first.
     starved: VecDeque<GroupId>,
-    /// The one of them whose turn it is.
+    /// The starved group that is being resumed now.
     served: Option<GroupId>,
     balance: Balance,
     router: Router,
@@ -116,12 +116,13 @@ impl Groups {
         self.index.note_tokens(id, before, site.last_token());
     }
 
-    /// Runs an event on a group, and does what follows from it.
+    /// Runs an event on a group, which is created if need be. Then advances the group, and updates the budget and the
+    /// index.
     fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
         self.with_storage(id, None, site, event)
     }
 
-    /// The same in a step that may read what the store has at hand.
+    /// Like `with`, and lets jobs read directly from `storage` what the store has in memory.
     fn with_storage<T>(
         &mut self,
         id: GroupId,
@@ -194,7 +195,7 @@ impl Groups {
         self.held.bytes()
     }
 
-    /// For what concerns every group, and is rare: a new ring, a lost connection, an operator.
+    /// Runs an event on every group. It is meant for rare events: a new ring, a lost connection, an operator's request.
     fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
         for id in self.groups.keys().copied().collect::<Vec<_>>() {
             self.with(id, site, &event);
@@ -269,7 +270,7 @@ impl Groups {
         (self.due, self.logs) = (self.index.next_due(), self.index.logs());
     }
 
-    /// The node acts on a new ring.
+    /// Adapts to a new ring: adds the groups that were founded, and forgets those of which nothing is left.
     pub fn follow_ring(&mut self, site: &mut Site) {
         for id in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
             if !self.groups.contains_key(&id) {
@@ -288,7 +289,7 @@ impl Groups {
         }
     }
 
-    /// True if no group at this place holds up this node's next step there.
+    /// True if no group of this partition holds up this node's next step in the partition's move.
     #[must_use]
     pub(crate) fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
         let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
@@ -317,9 +318,9 @@ impl Groups {
         });
     }
 
-    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those
-    /// has forgotten nothing and is kept: otherwise a peer with outdated knowledge could invalidate the member ids of a
-    /// majority.
+    /// Gives members new ids, because this disk is an old one: a peer remembers boots up to number `seen` that the disk
+    /// does not know. A member id that was drawn after those boots has forgotten nothing and is kept. Otherwise a peer
+    /// with outdated knowledge could invalidate the member ids of a majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
@@ -333,8 +334,7 @@ impl Groups {
         });
     }
 
-    /// The groups of which this node may have records from one name of the store to another, each with its part of that
-    /// range and with whether another node has them too.
+    /// The groups of which this node may have records between the store keys `first` and `last`, both included.
     fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<TouchedRange> {
         let touched = |(id, group): (&GroupId, &BucketGroup)| {
             let member = group.member.as_ref().filter(|member| member.raft_log.touched() > 0)?;
@@ -349,7 +349,7 @@ impl Groups {
         self.groups.iter().filter_map(touched).collect()
     }
 
-    /// True if other nodes have all that this one has from one name of the store to another.
+    /// True if other nodes have copies of all groups' records between these two store keys.
     #[must_use]
     pub(crate) fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
         self.touched(first, last)
@@ -357,8 +357,8 @@ impl Groups {
             .all(|touched| touched.has_other_replicas)
     }
 
-    /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that
-    /// records this.
+    /// Marks the records between these two store keys as damaged, so that a snapshot transfer replaces them. The token
+    /// names the last write that records this.
     pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
         for TouchedRange { group: id, range, .. } in self.touched(first, last) {
@@ -378,7 +378,7 @@ impl Groups {
     /// Plans the rescue of a group from the statuses that its nodes have just reported.
     ///
     /// # Errors
-    /// Why it is not rescued.
+    /// Why the group is not rescued.
     pub fn rescue(&self, id: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
         let group = self.groups.get(&id).ok_or(NoRescue::NotNeeded)?;
         group.status_poll.rescue(id, site)
@@ -390,7 +390,7 @@ impl Groups {
         self.index.calls() + self.router.len() + self.tasks.len()
     }
 
-    /// The calls among those that matter only while a routine waits for them. It looks at every call.
+    /// How many calls in flight belong to coordinator tasks, or to nobody. This visits every call.
     pub(crate) fn calls_without_client(&self) -> usize {
         self.groups.values().map(|group| group.calls.without_client()).sum()
     }

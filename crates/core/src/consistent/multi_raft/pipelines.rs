@@ -24,7 +24,7 @@ pub(crate) struct Pipelines {
 #[derive(Debug)]
 struct Pipeline {
     origin: Origin,
-    /// For each part, the places of its operations, until it ends.
+    /// For each part, the positions of its operations in the whole pipeline. They move to `ended` with its outcome.
     places: Vec<Vec<usize>>,
     ended: Vec<(Vec<usize>, Outcome)>,
 }
@@ -51,7 +51,7 @@ impl Groups {
         self.pipelines.running.insert(id, pipeline);
     }
 
-    /// A part has ended.
+    /// Takes the outcome of a part, and answers the client once all parts have ended.
     pub(crate) fn on_part(&mut self, id: u64, number: u32, outcome: Outcome, site: &mut Site) {
         let Some(pipeline) = self.pipelines.running.get_mut(&id) else {
             return;

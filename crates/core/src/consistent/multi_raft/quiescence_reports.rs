@@ -1,8 +1,8 @@
 //! Lets the followers of quiescent groups answer stale reads. In place of their heartbeats, each node sends each peer
 //! one report of the groups in which it is still quiescent.
 //!
-//! A leader reports a group only while a majority has reported it within [`ELECTION_TIMEOUT_MS`], which is as long as a leader
-//! that is awake goes on without one. So the reads are no staler than in a group that is awake.
+//! A leader reports a group only while a majority has reported it within [`ELECTION_TIMEOUT_MS`]. A leader that is
+//! awake steps down after as long without a majority, so the reads are no staler than in a group that is awake.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ use crate::protocol::message::Message;
 use crate::raft::{ELECTION_TIMEOUT_MS, Position};
 use crate::site::Site;
 
-/// Reports are so many milliseconds apart. When a group resumes, its followers doubt the heartbeats for up to 2 s, and
-/// the last report must outlast that.
+/// The interval between reports, in milliseconds. When a group resumes, its followers distrust the heartbeats for up to
+/// 2 s, and the last report must stay valid for longer.
 const REPORT_MS: u64 = 500;
 
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ pub(super) struct Reports {
     stalls: Stalls,
 }
 
-/// What quiescent groups assume of their node.
+/// The conditions under which the node's groups became quiescent. Any change resumes them all.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct NodeConditions {
     peers_up: Vec<NodeId>,
@@ -71,7 +71,7 @@ impl Groups {
             } else if let Some(heard_at) = member.majority_heard_at(now) {
                 let voters = raft.voters().iter().map(|voter| voter.node);
                 voters.filter(|node| *node != site.id).for_each(tell);
-                // For the time after it has stepped down.
+                // This lets the leader serve stale reads once it has stepped down.
                 member.stale_reader.on_quiescent(heard_at);
             }
         }
@@ -80,7 +80,7 @@ impl Groups {
         }
     }
 
-    /// A report sets no timer and makes no work, so the groups need not go on.
+    /// Handles a peer's report. It sets no timer and makes no work, so the groups need not be advanced.
     pub(super) fn on_quiescent(&mut self, from: NodeId, groups: Vec<(GroupId, u64, Position)>, now: Time) {
         self.reports.stalls.note_awake(now);
         if self.reports.stalls.is_in_doubt(now) && !active(Mutant::StalledReportTrusted) {
@@ -108,7 +108,8 @@ impl GroupMember {
         }
     }
 
-    /// At a leader: since when a majority has reported that it still follows. `None` if that is too long ago.
+    /// At a leader: the latest time since which a majority has reported that it still follows. `None` if that is an
+    /// election timeout ago or more.
     fn majority_heard_at(&self, now: Time) -> Option<Time> {
         let voters = self.raft_log.raft.voters();
         let others_needed = voters.len() / 2;

@@ -21,7 +21,8 @@ use crate::model::outcome::Cause;
 use crate::site::Site;
 use crate::site::local::Origin;
 
-/// A request waits for so long, in milliseconds, while this node's map does not show where a group's slots have gone.
+/// A redirected request is routed again after this many milliseconds if the redirect told nothing new: this node's map
+/// does not show yet where the slots have gone.
 const RETRY_MS: u64 = 5;
 /// The timeout of a job that a group's sweep has asked for.
 const SWEEP_JOB_MS: u64 = 3_000;
@@ -30,9 +31,10 @@ const SWEEP_JOB_MS: u64 = 3_000;
 #[derive(Debug, Default)]
 pub(crate) struct Router {
     maps: BTreeMap<BucketId, Rc<Map>>,
-    /// Where the slots of groups that are being split end, as they have said. The cluster learns that a little later.
+    /// For each group that is being split, the new end of its slots as the group has reported it. The cluster state
+    /// shows that a little later.
     ends: BTreeMap<GroupId, u16>,
-    /// Each with the time at which it goes on.
+    /// Requests that wait to be routed again, each with the time for that.
     redirected: Vec<(Time, Request)>,
 }
 
@@ -58,7 +60,7 @@ impl Router {
         self.maps = by_bucket.into_iter().map(map).collect();
     }
 
-    /// A group has said that it has no slot from `end` on.
+    /// Notes a group's report that it has no slot from `end` on.
     pub(crate) fn on_narrowed(&mut self, group: GroupId, end: u16, cluster: &Cluster) {
         let is_news = cluster.slot_group(group).is_some_and(|mapped| end < mapped.slots.end);
         if is_news && self.ends.insert(group, end) != Some(end) {
@@ -124,7 +126,7 @@ impl Groups {
         self.route(request, deadline, site);
     }
 
-    /// Routes the requests that groups have sent elsewhere.
+    /// Routes the redirected requests that are due.
     pub(super) fn route_again(&mut self, site: &mut Site) {
         let due = Vec::from_iter(self.router.redirected.extract_if(.., |(at, _)| *at <= site.now.time));
         for (_, request) in due {
@@ -164,7 +166,7 @@ impl Groups {
             Some(bucket) if bucket.mode == Mode::Consistent && request.job.as_bytes().len() <= bytes_max => {
                 return None;
             }
-            // The leader might take it for a broken message.
+            // The leader might mistake so large a job for a corrupt message.
             Some(bucket) if bucket.mode == Mode::Consistent => Cause::BadRequest(format!(
                 "a command in a consistent bucket may have {bytes_max} bytes; split it"
             )),
@@ -199,7 +201,8 @@ impl Groups {
     pub(super) fn begin(&mut self, id: GroupId, request: Request, site: &mut Site) {
         let (origin, may_block) = (request.origin, request.may_block());
         match self.groups.get_mut(&id) {
-            // The call only waits for the end of the turn, which is due already.
+            // The group's turn is due already, and the call does nothing before that, so the group need not be
+            // advanced.
             Some(group) if group.due <= site.now.time && !request.is_stale => {
                 group.call(request, site);
                 self.index.follow(id, group);

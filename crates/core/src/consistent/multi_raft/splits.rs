@@ -1,5 +1,5 @@
-//! What the leaders of a split bucket's groups see to: transactions that were left unfinished, the splits that the
-//! cluster has ordered, and groups that have grown too large.
+//! The periodic work of the leaders in a split bucket: they recover unfinished transactions, carry out the splits that
+//! the cluster group has ordered, and propose to split groups that have grown too large.
 
 use std::collections::BTreeMap;
 
@@ -20,13 +20,13 @@ use crate::model::bucket::{POOL_ID, language_of};
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
-/// While a bucket has fewer groups than so many for each node, they are split at a small share of the usual size: small
-/// groups spread its load sooner.
+/// While a bucket has fewer groups per node than this, a group is split once it exceeds the usual size divided by
+/// [`EARLY_SHARE`]: small groups spread the bucket's load sooner.
 const GROUPS_PER_NODE: usize = 4;
 const EARLY_SHARE: u64 = 16;
 /// A group is measured this often at most, in milliseconds.
 const MEASURE_MS: u64 = 2_000;
-/// A group of a bucket with a size that can't be split is measured again after so many milliseconds.
+/// In a bucket with a size limit, a group that can't be split is measured again after this many milliseconds.
 const REMEASURE_MS: u64 = 3_600_000;
 /// A split that a rescue has lost is ordered this often until the cluster has it, in milliseconds.
 const REORDER_MS: u64 = 2_000;
@@ -43,20 +43,20 @@ pub(crate) struct Splits {
 #[derive(Debug)]
 struct Measurement {
     at: Time,
-    /// The group's size then.
+    /// The group's size at the time of the search.
     bytes: u64,
-    /// It has found that no split would help.
+    /// The search has found that no split would help.
     is_indivisible: bool,
     /// Why no split would help.
     why: Option<Oversize>,
-    /// The bucket had a size then.
+    /// The bucket had a size limit at the time of the search.
     had_size: bool,
 }
 
 impl Measurement {
-    /// A group that can't be split is read again only once it has grown by half, or shrunk by a third. A group that
-    /// evicts does neither while its keys change, so it is also read again after a while, or when the size is taken
-    /// away.
+    /// True while the finding that the group can't be split still holds: until the group has grown by half, or shrunk
+    /// by a third. A group that evicts keeps its size while its keys change, so in a bucket with a size limit the
+    /// finding also expires after a while, or when the limit is removed.
     fn holds(&self, bytes: u64, has_size: bool, now: Time) -> bool {
         let is_outdated = self.had_size && (!has_size || self.at.plus_ms(REMEASURE_MS) <= now);
         let is_as_large = (self.bytes - self.bytes / 3..=self.bytes + self.bytes / 2).contains(&bytes);
@@ -132,7 +132,7 @@ impl Groups {
                 led.push((id, mapped.bucket, database.take_errands(), own_bytes));
             }
         }
-        // The first call founds a group, and any of its replicas may make that.
+        // A group is founded by its first call, which any of its replicas may make.
         let is_founder = |group| {
             let is_replica = part_of(group, site).is_some_and(|part| part.replicas.contains(&site.id));
             is_replica && cluster.descriptor(group).is_none()
@@ -172,8 +172,9 @@ impl Groups {
         }
     }
 
-    /// A rescue of the cluster group can lose a split that the parent has made, so that no group serves its slots. The
-    /// cluster refuses the order if it is only this node that has not heard of the split.
+    /// Orders a split again that the parent has made but a rescue of the cluster group has lost, so that no group
+    /// serves the child's slots. The cluster group refuses the order if the split is not lost and this node is merely
+    /// behind.
     fn order_lost_splits(&mut self, site: &Site) {
         let cluster = site.routing.ring().cluster();
         if site.now.time < self.splits.reorder_at || !cluster.has_feature(features::SPLIT_RECOVERY) {
@@ -195,7 +196,8 @@ impl Groups {
         }
     }
 
-    /// The pool stays whole while it is small, which is faster.
+    /// Proposes to split the bucket of DynamoDB's tables once it is large. While it is small it stays whole, which is
+    /// faster.
     fn split_pool_if_large(&mut self, site: &Site) {
         let service = self
             .groups
@@ -224,7 +226,7 @@ impl Groups {
         let nodes = cluster.members().filter(|(_, member)| member.may_hold()).count();
         let has_few = cluster.groups_of(bucket).count() < GROUPS_PER_NODE * nodes;
         let is_restored = site.catalog.bucket(bucket).is_some_and(|bucket| bucket.is_hidden);
-        // Measuring reads all its records, which is in vain if the cluster would refuse the split.
+        // Measuring reads all of the group's records, which is wasted if the cluster group would refuse the split.
         let may_split = !is_restored && cluster.has_room_for_split(bucket);
         if (bytes > bytes_max || has_few) && may_split && !self.tasks.is_doing(&BackgroundTask::Measure(id)) {
             // The operator goes on being told the last reason while the group is measured again.
@@ -254,7 +256,8 @@ fn is_at_all_replicas(index: u64, raft_log: &RaftLog, site: &Site) -> bool {
     nodes.all(|node| site.routing.ring().cluster().was_removed(node) || raft_log.raft.is_held_at(node, index))
 }
 
-/// A group that a rescue of the cluster group has lost will never answer.
+/// Removes from a recovery action the groups that a rescue of the cluster group has lost, since they will never answer.
+/// A transaction whose primary participant is lost is aborted.
 fn without_lost_groups(action: Errand, cluster: &Cluster) -> Errand {
     match action {
         Errand::Ask { txn, home } if cluster.has_lost(GroupId(home)) => Errand::Abort(txn),

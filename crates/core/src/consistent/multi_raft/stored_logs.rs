@@ -19,7 +19,7 @@ pub fn can_read(logs: &[GroupLog]) -> bool {
     of_buckets(logs).all(|log| log.group.bucket().is_some() && is_known(log))
 }
 
-/// The last entry of this log that is applied. Up to it, a starting node needs none of the entries' data
+/// The last entry of this log that is applied. A starting node needs no data of the entries up to there
 /// ([`Entry::without_data`](crate::raft::Entry::without_data)), and may not have the memory for them.
 #[must_use]
 pub fn applied_in(log: &GroupLog) -> u64 {

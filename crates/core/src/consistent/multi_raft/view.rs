@@ -24,7 +24,8 @@ impl Groups {
         views
     }
 
-    /// About how many records this node has yet to get by snapshot transfers, to give for splits, and to clear out.
+    /// About how many records this node has yet to get by snapshot transfers, to give for splits, and to delete from
+    /// removed replicas.
     #[must_use]
     pub(crate) fn records_left(&self, site: &Site) -> u64 {
         let splits = site.routing.ring().cluster().splits();
@@ -34,7 +35,7 @@ impl Groups {
         of_groups.chain(of_splits).fold(0, u64::saturating_add)
     }
 
-    /// What the expiry sweep is behind with, in all groups that this node leads.
+    /// The backlog of the expiry sweep, over all groups that this node leads.
     #[must_use]
     pub(crate) fn sweep_backlog(&self) -> SweepBacklog {
         let members = self.groups.values().filter_map(|group| group.member.as_ref());
@@ -47,8 +48,8 @@ impl Groups {
         sum
     }
 
-    /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most
-    /// groups are sound.
+    /// The views of the known groups in which this node is not a voter with all records. This is called often, so it
+    /// builds no views of the healthy groups, which are most.
     pub(crate) fn unhealthy_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
         let is_healthy = |GroupMember { raft_log, .. }: &GroupMember| {
             raft_log.lack.is_none() && raft_log.raft.voters().contains(&raft_log.member_id())

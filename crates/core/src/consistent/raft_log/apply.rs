@@ -5,11 +5,11 @@ use crate::consistent::records;
 use crate::raft::Content;
 use crate::site::Site;
 
-/// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
+/// A batch ends once its entries have this many bytes: one or two milliseconds of work.
 const APPLY_BYTES: u64 = 256 << 10;
 
 impl RaftLog {
-    /// The last entry of the next commit.
+    /// The last entry of the next batch.
     pub(super) fn next_to_apply(&self) -> u64 {
         let committed = self.raft.committed().min(self.last);
         let is_enough = |upto: &u64| self.raft.bytes_between(self.applied, *upto) >= APPLY_BYTES;
@@ -24,7 +24,7 @@ impl RaftLog {
                 let _ = records::read_entry(data, |name, value| changes.push((records::front_of(name), name, value)));
             }
         }
-        // The last value of each name counts. Its first bytes are a hash, and compare faster as a number.
+        // Only the last value of each name is stored. A name's first bytes are a hash, and compare faster as a number.
         changes.reverse();
         changes.sort_by_key(|&(front, name, _)| (front, name));
         changes.dedup_by_key(|&mut (front, name, _)| (front, name));

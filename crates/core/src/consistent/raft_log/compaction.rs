@@ -28,8 +28,8 @@ impl RaftLog {
     /// True if a follower wants no further entries for now.
     pub(super) fn is_over_budget(&self) -> bool {
         let held = self.held();
-        // Only the end of the snapshot transfer shortens the log. Finishing it may take the entries that its pages
-        // reflect, and a term's first one.
+        // Only the end of the snapshot transfer shortens the log. To finish it, the member needs the entries that its
+        // pages reflect and the first entry of the current term, so those are accepted however long the log is.
         let last = self.raft.last();
         let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
         let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);

@@ -13,17 +13,17 @@ use crate::consistent::records;
 use crate::raft::{Effect, Start};
 use crate::site::Site;
 
-/// A range of records that can't be relied on and need a snapshot transfer, by their names in the store.
+/// A range of records that can't be relied on and need a snapshot transfer, by their keys in the store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Lack {
     pub start: Bytes,
     pub end: Bytes,
-    /// Records below this name have been transferred.
+    /// Records below this key have been transferred.
     pub next: Bytes,
     /// The transferred pages reflect entries up to this one. They are consistent with the other records once it is
     /// applied.
     pub upto: u64,
-    /// The log began anew, so every record may be old. Otherwise some are damaged, and the rest is sound.
+    /// True if the log was restarted, so that every record may be old. Otherwise only some records are damaged.
     pub is_refill: bool,
 }
 
@@ -32,7 +32,7 @@ structs! {
 }
 
 impl RaftLog {
-    /// The leader's log does not continue this one. Restarts this log, and marks all records as lacking.
+    /// Restarts this log at `start`, because the leader's log does not continue it, and marks all records as lacking.
     pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
         let (mut effects, unstored) = (Vec::new(), self.raft.bytes_between(self.stored, self.last));
         if !self.raft.copy(start, &mut effects) {

@@ -33,7 +33,7 @@ impl Loader {
         self.reading.is_some_and(|reading| reading.0 == token)
     }
 
-    /// The store has answered.
+    /// Hands the loaded entries to Raft.
     pub(crate) fn on_stored(&mut self, reply: StoreReply, raft_log: &mut RaftLog, site: &mut Site) {
         let Some((_, after)) = self.reading.take() else { return };
         let entries = match reply {

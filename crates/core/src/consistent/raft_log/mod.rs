@@ -1,8 +1,9 @@
 //! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
 //!
 //! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in
-//! batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may
-//! reach. A restart applies that batch again, which is harmless because entries hold complete records.
+//! batches, each as one store commit. The log's *head* (its hard state) records which entries are applied, and
+//! *announces* how far the next batch reaches before that is committed to the store. A restart applies that batch
+//! again, which is harmless because entries hold complete records.
 
 mod apply;
 mod clock;
@@ -37,12 +38,13 @@ const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
 /// write is stored once.
 const GATHER_MS: u64 = 10;
-/// After so long they get a sync of their own, if no save has come to share one with.
+/// Committed entries that have waited this many milliseconds get a write of the head for themselves. Usually they share
+/// the sync of a later entry before that.
 const APPLY_MS: u64 = 50;
-/// No group gets this old, in milliseconds.
+/// An upper bound on the group's time, in milliseconds, which no real group reaches.
 const TIME_MS_MAX: u64 = 1 << 48;
 
-/// What the head of the log holds.
+/// The head of the log as it is stored: Raft's hard state in `head`, and what the member must remember beside it.
 #[derive(Debug)]
 struct StoredHead {
     head: Bytes,
@@ -57,7 +59,7 @@ structs! {
     StoredHead { head member_since_boot era applied time_ms lack }
 }
 
-/// What follows when the store has answered.
+/// What a pending write of the log makes durable.
 #[derive(Clone, Copy, Debug)]
 enum Awaited {
     MemberId,
@@ -68,41 +70,41 @@ enum Awaited {
 #[derive(Debug)]
 pub(crate) struct RaftLog {
     pub group: GroupId,
-    /// The group descriptor under which the log is kept; 0 before there is one.
+    /// The era of the group's founding under which the log is kept; 0 before the group is founded.
     pub era: u64,
-    /// No boot with a lower number has used the member id.
+    /// The first boot of this node that may have used the member id.
     pub member_since_boot: u64,
     pub raft: Raft,
     pub lack: Option<Lack>,
     /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
-    /// No further commit is announced: a stale read runs, or is about to.
+    /// A stale read runs, or is about to, so no further batch is announced.
     pub is_read: bool,
     /// The disk is fast and has free space, and the node is not about to stop.
     pub is_fit: bool,
     /// No voter is alive but unreachable. If this member led, such a voter's clients would not be served.
     pub reaches_all: bool,
-    /// The memory that it may take.
+    /// This log's share of the node's memory budget.
     pub share: Share,
     /// The last entry that could not be read back from the disk.
     pub unreadable: u64,
-    /// How many records it has applied since the node's start.
+    /// How many records this member has applied since the node's start.
     pub applied_records: u64,
-    /// The leader was told that there is no memory for entries.
+    /// The last message to the leader said that this member has no memory for more entries.
     reported_over_budget: bool,
-    /// When it last stopped being quiescent.
+    /// When the member last stopped being quiescent.
     pub resumed_at: Time,
     /// Raft effects for the member to handle.
     pub news: Vec<Effect>,
-    /// What the disk was asked to hold last. The records show no entry after `head.committed`.
+    /// The head that was last sent to the disk. The records reflect no entry after `head.committed`.
     head: Head,
     last: u64,
     /// The store was asked to apply all entries up to here.
     applied: u64,
     /// The store has applied all entries up to here.
     stored: u64,
-    /// The bytes of the entries that a restart of the log has dropped, by the number of its save. They may wait in the
-    /// store's queue until that is answered.
+    /// Entries that were dropped when the log restarted for a snapshot transfer: the number of that save, and their
+    /// bytes. They may still take memory in the store's queue until the save is answered.
     discarded: VecDeque<(u64, u64)>,
     /// Member id and era are durable. Until then the member sends nothing.
     is_member: bool,
@@ -110,12 +112,13 @@ pub(crate) struct RaftLog {
     /// See [`Header::shared`].
     shared: u64,
     awaited: FastMap<Token, Awaited>,
-    /// Commits in order, each with its last entry, and with its token until it is answered.
+    /// The store commits in flight, in order: each one's token until it is answered, and the last entry that it
+    /// applies.
     commits: VecDeque<(Option<Token>, u64)>,
     /// When the head was last written, other than only to save the time.
     written_at: Time,
     time_saved_at: Time,
-    /// Since when committed entries wait for a head that announces their commit.
+    /// Since when committed entries have waited for a head that announces their batch.
     unannounced_since: Time,
 }
 
@@ -134,7 +137,7 @@ impl RaftLog {
         raft_log
     }
 
-    /// The log as the disk has it; `None` if it does not go on.
+    /// Opens the log from the disk; `None` if it can't be resumed, as when the replica is being removed.
     pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
         let (notes, head, entries) = read(log)?;
         let mut raft_log = Self {
@@ -196,8 +199,8 @@ impl RaftLog {
         self.restart_raft(&[Entry { term, content }], site);
     }
 
-    /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised
-    /// nothing.
+    /// Takes a new member id, because the disk may have forgotten a vote or an entry. Log and records stay, and the new
+    /// id has promised nothing.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
         (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
         self.restart_raft(&[], site);
@@ -248,7 +251,7 @@ impl RaftLog {
         self.stored
     }
 
-    /// They show no entry after this one.
+    /// Reads of the store show no entry after this one.
     pub(crate) fn touched(&self) -> u64 {
         self.head.committed
     }
@@ -258,7 +261,7 @@ impl RaftLog {
         self.clock.time_ms(now)
     }
 
-    /// Lets Raft do something, and does what follows from it.
+    /// Runs an action on the Raft member, and carries out its effects. A quiescent member resumes first.
     pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         self.resume(site);
         let mut effects = Vec::new();
@@ -290,7 +293,8 @@ impl RaftLog {
         self.raft.on_backpressure(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
         if self.raft.leader() == Some(from) && self.raft.term() == term {
-            // The time may always go back. It goes forward only with a leader that knows all ttls in this log.
+            // The group's time may always go back. It jumps forward only once this log ends in the leader's term: only
+            // then does the leader know all ttls in this log.
             let is_level = self.raft.last().term == term;
             let latest = if is_level {
                 TIME_MS_MAX
@@ -312,7 +316,7 @@ impl RaftLog {
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
-                // This node had that member id before it lost its disk.
+                // The addressee is a member id that this node had before it lost its disk.
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
                     let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
@@ -366,12 +370,12 @@ impl RaftLog {
         }
     }
 
-    /// The last head announced a commit that the store was not asked for yet.
+    /// True if the last head has announced a batch that has not been sent to the store yet.
     fn owes_commit(&self) -> bool {
         self.applied < self.head.committed && !self.is_paused
     }
 
-    /// Asks the store for that commit.
+    /// Sends the announced batch to the store, if there is one.
     pub(crate) fn apply_announced(&mut self, site: &mut Site) {
         if self.is_member && self.owes_commit() {
             self.apply(self.head.committed, site);
@@ -382,19 +386,20 @@ impl RaftLog {
         self.is_paused || (self.is_read && !active(Mutant::StaleReadMeetsCommit))
     }
 
-    /// Keeps the records as they are until `end_read`; false while a commit that was announced is not stored yet.
+    /// Freezes the records for a stale read, until `end_read`. Returns false while an announced batch is not stored
+    /// yet, in which case the read must wait.
     pub(crate) fn begin_read(&mut self, site: &mut Site) -> bool {
         self.is_read = true;
         self.apply_announced(site);
         self.stored == self.head.committed
     }
 
-    /// True if committed entries have waited too long for their commit, or take too much memory.
+    /// True if committed entries have waited too long to be applied, or take too much memory.
     pub(crate) fn is_overdue(&self, now: Time) -> bool {
         now >= self.write_at() || self.is_over_budget()
     }
 
-    /// Entries that have waited long enough get their commit before the next read.
+    /// Ends a stale read. Entries that have waited long enough are applied before the next read begins.
     pub(crate) fn end_read(&mut self, site: &mut Site) {
         self.is_read = false;
         if self.is_member && site.now.time >= self.write_at() {
@@ -411,7 +416,7 @@ impl RaftLog {
         since.plus_ms(APPLY_MS)
     }
 
-    /// Does what waits for time.
+    /// Acts on the timers that are due: Raft's own, saving the group's time, and applying entries.
     pub(crate) fn advance(&mut self, site: &mut Site) {
         if site.now.time >= self.save_time_at() {
             self.save_time(site);
@@ -428,7 +433,7 @@ impl RaftLog {
         }
     }
 
-    /// Somebody waits for committed entries to be in the records.
+    /// Applies the next batch of committed entries without the usual delay, because something waits for it.
     pub(crate) fn apply_now(&mut self, site: &mut Site) {
         self.apply_announced(site);
         if self.applied < self.raft.committed() && !self.is_held_back() {
@@ -436,7 +441,7 @@ impl RaftLog {
         }
     }
 
-    /// Asks the disk to hold the head and these entries after the last one. The head announces the next commit.
+    /// Writes the head, and appends these entries to the log on disk. The head announces the next batch to apply.
     fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
         let (now, after) = (site.now.time, self.last);
         self.last += entries.len() as u64;
@@ -471,7 +476,7 @@ impl RaftLog {
         })));
         self.awaited.insert(token, awaited);
         self.written_at = now;
-        // Clients wait for a save, so the commit waits for the next tick. The disk works meanwhile.
+        // Clients wait for a save of entries, so applying the batch is left to the next tick. The disk works meanwhile.
         if upto > self.applied && !is_save {
             self.apply(upto, site);
         }
@@ -521,7 +526,7 @@ pub(crate) fn can_read(log: &GroupLog) -> bool {
     read(log).is_some()
 }
 
-/// The last entry that is in the records for certain.
+/// The last entry that is certainly applied to the records.
 pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
     packed::from_bytes(VERSION, &log.head).map(|notes: StoredHead| notes.applied)
 }

@@ -11,7 +11,8 @@ use crate::site::Site;
 /// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
 /// that has missed it can't be elected with an older time.
 const NOTE_TIME_MS: u64 = 10_000;
-/// The same in a quiescent group. Its members save the time by themselves meanwhile, and it resumes if one goes away.
+/// The interval of those entries in a quiescent group, in milliseconds. In between, each member saves the time by
+/// itself, and the group resumes if a member goes away.
 pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
 
 impl RaftLog {
@@ -25,12 +26,13 @@ impl RaftLog {
         }
     }
 
-    /// Reads wait for the last entry. So none is added that full disks could keep from being committed.
+    /// Reads wait until the last entry is committed. So no entry is added if full disks could keep it from being
+    /// committed.
     fn may_note_time(&self) -> bool {
         self.is_fit && self.raft.may_propose() && self.raft.has_room()
     }
 
-    /// A leader logs an empty entry.
+    /// At a leader: appends an empty entry, which makes all members save the group's time.
     pub(crate) fn note_time(&mut self, site: &mut Site) {
         if self.may_note_time() {
             let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
@@ -46,7 +48,8 @@ impl RaftLog {
         }
     }
 
-    /// A quiescent member writes its head, which has the time. That resumes nobody, and puts off no entry.
+    /// Writes the head of a quiescent member, to save the group's time. This neither resumes the group nor postpones
+    /// the leader's next empty entry.
     pub(super) fn save_time(&mut self, site: &mut Site) {
         let written_at = self.written_at;
         self.write(Awaited::Nothing, &[], site);
@@ -54,7 +57,7 @@ impl RaftLog {
     }
 }
 
-/// The last moment up to `latest` at which idle groups write. They share their syncs.
+/// Rounds `latest` down to a time at which all idle groups write, so that they share one sync.
 fn shared_write_time(latest: Time) -> Time {
     let step_us = NOTE_TIME_MS * 1_000 / 4;
     Time(latest.0 - latest.0 % step_us)

@@ -42,19 +42,20 @@ enum State {
 
 #[derive(Debug)]
 pub(crate) struct StaleReader {
-    /// The records are recent enough until then.
+    /// The member's records are recent enough for stale reads until then.
     serves_until: Time,
-    /// A leader's commit index that the records have yet to reach, and `serves_until` once they have.
+    /// A commit index of the leader that the records have yet to reach, and what `serves_until` becomes once they have.
     goal: Option<(u64, Time)>,
     stalls: Stalls,
-    /// With the entry that it has read the root at.
+    /// The state machine, with the last entry that was stored when it was opened. It caches the root record, so it is
+    /// reopened after any further entry.
     database: Option<(u64, Database)>,
     running: Option<Running>,
     steps_left: usize,
 }
 
 impl StaleReader {
-    /// It serves once it has heard a leader.
+    /// A reader that serves nothing until it has heard from a leader.
     pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
         raft_log.is_read = false;
         Self {
@@ -72,29 +73,31 @@ impl StaleReader {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX), now);
     }
 
-    /// This member leads. It may have lost its majority as long ago as a leader waits before it steps down.
+    /// Notes the commit index while this member leads. It may have lost its majority up to an election timeout ago, so
+    /// the index counts as that old.
     pub(crate) fn on_own_commit(&mut self, index: u64, now: Time) {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX - ELECTION_TIMEOUT_MS), now);
     }
 
-    /// This member is quiescent, and so was its leader at this time. Their logs were equal, and all stored.
+    /// Extends the time for stale reads: this member is quiescent, and so was its leader at `at`. Their logs were
+    /// equal, and fully applied.
     pub(crate) fn on_quiescent(&mut self, at: Time) {
         self.serves_until = self.serves_until.max(at.plus_ms(STALE_MS_MAX));
     }
 
     fn aim_at(&mut self, index: u64, until: Time, now: Time) {
         self.stalls.note_awake(now);
-        // Under steady writes the records never reach the newest index, so an older goal stays while it is of use.
+        // Under steady writes the records never reach the newest index, so an older goal is kept until it expires.
         if !self.stalls.is_in_doubt(now) && self.goal.is_none_or(|(_, until)| until <= now) {
             self.goal = Some((index, until));
         }
     }
 
-    /// True if stale reads run here. A leader runs them like all reads.
+    /// True if this member can serve stale reads now. A leader does not: it runs them as linearizable reads.
     pub(crate) fn serves(&self, raft_log: &RaftLog, now: Time) -> bool {
         let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
         let is_caught_up = raft_log.lack.is_none() || active(Mutant::StaleWhileLacking);
-        // Reads hold up the log, so a follower that lags leaves them to the leader.
+        // No entry is applied during a read, so a follower that lags leaves reads to the leader.
         let keeps_up = self.running.is_some() || !raft_log.is_overdue(now);
         is_recent && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
     }
@@ -164,7 +167,7 @@ impl StaleReader {
         }
     }
 
-    /// False if no job can begin now.
+    /// Begins the next stale read; false if none can begin now.
     fn begin(&mut self, calls: &mut Calls, raft_log: &mut RaftLog, languages: &Languages, site: &mut Site) -> bool {
         if !raft_log.begin_read(site) {
             return false;
@@ -206,7 +209,8 @@ impl StaleReader {
         }
     }
 
-    /// Leaves the job that runs to the leader. The database may remember what the job wrote, so it goes too.
+    /// Sends the running job to the leader instead. The state machine may remember what the job wrote, so it is
+    /// dropped.
     fn give_up(&mut self, calls: &mut Calls) {
         self.database = None;
         if let Some(running) = self.running.take() {
@@ -237,12 +241,12 @@ impl StaleReader {
         running.state = given.map_or(State::Failed, State::Ready);
     }
 
-    /// The node's turn ends, and the next one has its own share of work.
+    /// Renews the allowance of steps for the node's next turn.
     pub(crate) fn end_turn(&mut self) {
         self.steps_left = TURN_STEPS;
     }
 
-    /// When the next turn is to end.
+    /// When the reader next needs a turn: at once if it has run out of steps.
     pub(crate) fn due(&self, now: Time) -> Time {
         if self.steps_left == 0 { now } else { Time::NEVER }
     }

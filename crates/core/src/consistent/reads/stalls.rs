@@ -4,7 +4,7 @@
 use crate::base::time::Time;
 use crate::raft::{ELECTION_TIMEOUT_MS, HEARTBEAT_MS};
 
-/// There is an event with each heartbeat. A gap this long is a stall, in milliseconds.
+/// A gap between events counts as a stall from this many milliseconds. Normally each heartbeat brings an event.
 const STALL_MS: u64 = 1_000;
 
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Stalls {
         }
     }
 
-    /// The time until the next event counts as a stall, however short it is.
+    /// Makes the gap before the next event count as a stall, however short it is.
     pub(crate) fn begin(&mut self) {
         self.awake_at = Time(0);
     }

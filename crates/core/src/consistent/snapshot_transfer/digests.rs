@@ -10,7 +10,7 @@ use crate::base::mutants::{Mutant, active};
 
 type Record = (Bytes, Bytes);
 
-/// Each pull has another seed, so no two records collide for long.
+/// Each pull has another seed, so a collision of two records does not repeat.
 fn digest(seed: u64, (name, value): &Record) -> [u8; 8] {
     let value = if active(Mutant::DigestOfNameAlone) {
         &[][..]
@@ -24,7 +24,7 @@ pub(super) fn of(seed: u64, records: &[Record]) -> Bytes {
     records.iter().flat_map(|record| digest(seed, record)).collect()
 }
 
-/// Removes the records that have one of the digests. Answers a bit for each digest, which is set if one had it.
+/// Removes the records that match one of the digests. Returns a bitmap with a set bit for each digest that matched.
 pub(super) fn remove_known(seed: u64, digests: &[u8], records: &mut Vec<Record>) -> Bytes {
     let positions = BTreeMap::from_iter(digests.chunks_exact(8).zip(0_usize..));
     let mut bits = vec![0_u8; digests.len().div_ceil(64)];
@@ -37,7 +37,7 @@ pub(super) fn remove_known(seed: u64, digests: &[u8], records: &mut Vec<Record>)
     bits.into()
 }
 
-/// Those of the member's own records that the bits name.
+/// The member's own records whose bits are set in the result of [`remove_known`].
 pub(super) fn known(own: Vec<Record>, bits: &[u8]) -> impl Iterator<Item = Record> {
     let is_set = |position: usize| {
         bits.get(position / 8)

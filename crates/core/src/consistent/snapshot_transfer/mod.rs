@@ -35,11 +35,12 @@ const LOST_MS: u64 = 2_000;
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
 const OVER_BUDGET_MS: u64 = 20;
-/// A pull waits at most so many milliseconds for the source's pace. Its sender applies no entries meanwhile.
+/// The source delays a pull by at most this many milliseconds to keep its pace, since the pulling member applies no
+/// entries meanwhile.
 const PULL_WAIT_MS_MAX: u64 = 250;
-/// Records that are only compared count so many times less for the pace.
+/// For pacing, the bytes of records that were only compared, not sent, are divided by this.
 const EQUAL_SHARE: u64 = 8;
-/// The most records of a page beside busy writers.
+/// The most records of a page. Pages grow to this size to keep up with busy writers.
 const PAGE_RECORDS_MAX: u32 = 8 * STEP_RECORDS_MAX;
 
 /// The progress of the next page.
@@ -48,7 +49,7 @@ enum State {
     Resting {
         until: Time,
     },
-    /// It reads what it has, for the [`digests`].
+    /// The member reads its own records in the page's range, to send their [`digests`].
     Reading(Token),
     Asked {
         source: NodeId,
@@ -57,14 +58,16 @@ enum State {
         until: Time,
         own: Vec<(Bytes, Bytes)>,
     },
-    /// It is here. The member's own records are read once the store has all that was applied.
+    /// The page has arrived. Once the store shows all applied entries, the member reads its own records to see which
+    /// must change.
     Comparing {
         page: Pulled,
-        /// So many of its records have come from the other member. The rest were equal.
+        /// The first `sent` records of the page came from the source. The rest are the member's own, whose digests
+        /// matched.
         sent: usize,
         token: Option<Token>,
     },
-    /// The next one is asked for when this commit of so many bytes is answered, and not before this time.
+    /// The page is being committed to the store. The next one is requested afterwards, and not before `rest_until`.
     Writing {
         token: Token,
         rest_until: Time,
@@ -72,12 +75,12 @@ enum State {
     },
 }
 
-/// Another member's pull.
+/// A pull that this member serves for another.
 #[derive(Debug)]
 struct ServedPull {
     pull: Pull,
     digests: Bytes,
-    /// It waits for this node's pace until then.
+    /// The pull is delayed until then, to keep this node's pace.
     due: Option<Time>,
     /// The scan and when it began.
     reading: Option<(Token, Time)>,
@@ -96,7 +99,7 @@ pub(crate) struct SnapshotTransfer {
 }
 
 impl SnapshotTransfer {
-    /// Nothing is under way.
+    /// Starts with no page under way, and lets the log apply entries again.
     pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
         raft_log.is_paused = false;
         Self {
@@ -109,7 +112,8 @@ impl SnapshotTransfer {
         }
     }
 
-    /// What the journal lacks has changed. A page that is being written is still awaited, since reads may not show it.
+    /// Starts over, because the lacking range has changed. A page that is being written is still awaited, since reads
+    /// may not show it.
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
         let before = std::mem::replace(self, Self::new(raft_log));
         if matches!(before.state, State::Writing { .. }) {
@@ -117,7 +121,7 @@ impl SnapshotTransfer {
         }
     }
 
-    /// Takes the next step, if the journal lacks records.
+    /// Serves the pulls of other members, and takes the next step of this member's own transfer, if it lacks records.
     pub(crate) fn advance(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.serve_pulls(raft_log, site);
         let Some(lack) = &raft_log.lack else { return };
@@ -156,7 +160,7 @@ impl SnapshotTransfer {
         }
     }
 
-    /// An estimate.
+    /// About how many records this member has yet to get.
     pub(crate) fn records_left(&self, raft_log: &RaftLog) -> u64 {
         let lack = raft_log.lack.as_ref().filter(|lack| lack.next < lack.end);
         lack.map_or(0, |_| self.progress.records_left().max(1))
@@ -173,8 +177,9 @@ impl SnapshotTransfer {
     }
 
     fn begin_page(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
-        // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace. A few long
-        // transfers keep the debt up for hours, so one more begins now and then all the same.
+        // A page counts against the pace only after it has come, so groups with a single page would never wait. A
+        // transfer therefore waits before its first page while the node is far over its pace. A few long transfers can
+        // keep it so for hours, so one new transfer may begin every `LOST_MS` all the same.
         let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
         let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
         let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
@@ -202,7 +207,8 @@ impl SnapshotTransfer {
         }
     }
 
-    /// `own` is the next page of the member's own records, however old.
+    /// Requests the next page from a voter. `own` has the member's own records in that range, however old, for the
+    /// digests.
     fn ask(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
         let own = own.filter(|page| !page.records.is_empty());
         let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
@@ -236,7 +242,8 @@ impl SnapshotTransfer {
         };
     }
 
-    /// The link to a node lags. A page that was recently asked of it may be what arrives.
+    /// Extends the timeout of a recent pull while the link from its source lags: the page may be what is still
+    /// arriving.
     pub(crate) fn on_lag(&mut self, node: NodeId, lag: Lag, now: Time) {
         if let State::Asked {
             source,
@@ -307,7 +314,8 @@ impl SnapshotTransfer {
             } = served;
             if raft_log.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
-                // The asking member has chosen a range for the records of which it sends digests.
+                // The pulling member has cut the range to fit its digests, so the page must be able to hold as many
+                // records.
                 let records_max = page_records(&mut self.last_read, raft_log, site);
                 let records_max = records_max.max(digests.len() as u32 / 8);
                 *reading = Some((records::scan(raft_log.bucket(), range, records_max, site), now));
@@ -317,7 +325,8 @@ impl SnapshotTransfer {
         }
     }
 
-    /// A page has come, or a refusal. `bits` name the member's own records that belong to it.
+    /// Takes a page, or a refusal. `bits` marks the member's own records that the source left out because they are
+    /// equal.
     pub(crate) fn on_pulled(
         &mut self,
         answered: u64,
@@ -334,7 +343,8 @@ impl SnapshotTransfer {
             Some(mut page) => {
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
-                // The member's own records follow those that were sent, and the root must come before any key.
+                // The member's own records follow those that were sent, but the estimate of progress must see the root
+                // record before any key.
                 let mut in_order = Vec::from_iter(&page.records);
                 in_order.sort_by_key(|(name, _)| name);
                 (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
@@ -411,8 +421,9 @@ impl SnapshotTransfer {
     }
 }
 
-/// All groups of a source share the rate that its clients leave. An operator's ceiling is for the member that pulls.
-/// No pull waits longer than [`PULL_WAIT_MS_MAX`], so each group gets a page in that time, even beyond the rate.
+/// Counts a served page against this node's pace. All groups share the rate that the node's clients leave; an
+/// operator's ceiling applies only at the member that pulls. No pull waits longer than [`PULL_WAIT_MS_MAX`], so each
+/// group gets a page in that time, even beyond the rate.
 fn pay_for_serving(bytes: u64, began_at: Time, site: &mut Site) {
     let pause_us = microseconds_at(site.background.transfers.share(), bytes);
     let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
@@ -426,8 +437,9 @@ fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
         .sum()
 }
 
-/// The size of the next page: what the clients can bear. But each page waits behind their entries, so enough writers
-/// would outrun that. It has twice the records that were applied since the last one, unless that was long ago.
+/// How many records the next page has: normally as many as the clients can bear. But each page waits behind the
+/// clients' entries, so enough writers would outrun the transfer. A page therefore has at least twice as many records
+/// as were applied since the last page, if that was recent.
 fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &Site) -> u32 {
     let last = last_read.replace((site.now.time, raft_log.applied_records));
     let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
@@ -444,7 +456,7 @@ fn is_short(bound: &[u8]) -> bool {
     bound.len() <= RecordKey::BYTES_MAX
 }
 
-/// Makes the member's own records equal to a page, as far as both were read.
+/// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
 fn replace(
     own: ScanPage,
     (page, sent): (&Pulled, usize),
