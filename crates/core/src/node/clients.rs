@@ -210,9 +210,9 @@ impl Node {
         let replicas = group.map_or(&[][..], |bucket| self.replicas_of_group(bucket));
         let mut ready: Vec<_> = statuses.iter().filter(|(_, status)| status.is_ready).collect();
         ready.sort_by_cached_key(|(id, status)| {
-            let place = replicas.iter().take_while(|replica| *replica != id).count();
+            let position = replicas.iter().take_while(|replica| *replica != id).count();
             let is_leaving = cluster.member(*id).is_some_and(Member::is_leaving);
-            (is_leaving, std::cmp::Reverse(status.leads), place, *id)
+            (is_leaving, std::cmp::Reverse(status.leads), position, *id)
         });
         ready.into_iter().map(|(id, _)| *id).collect()
     }

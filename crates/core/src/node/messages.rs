@@ -249,14 +249,14 @@ impl Node {
             self.site.refuse(from, Some(forward.op), 0, Refusal::CannotStamp);
             return;
         }
-        let place = if forward.fallback {
+        let runs_at = if forward.fallback {
             RunsAt::Fallback
         } else {
             RunsAt::Here
         };
         let reason = match forward::plan_of(&forward.command, &self.site) {
             Ok(plan) if !self.is_in_time(forward.epoch, &plan) => Some(Refusal::WrongEpoch),
-            Ok(plan) => self.reason_not_to_run(&forward.command, &plan, place),
+            Ok(plan) => self.reason_not_to_run(&forward.command, &plan, runs_at),
             // Its checks fail: run it, so that the client is told which.
             Err(_) => None,
         };
@@ -268,7 +268,7 @@ impl Node {
         }
         let deadline_ms = u64::from(forward.deadline_ms.min(TIMEOUT_MS_MAX));
         let deadline = self.site.now.time.plus_ms(deadline_ms);
-        self.begin(Origin::Forwarder(from, forward.op), forward.command, deadline, place);
+        self.begin(Origin::Forwarder(from, forward.op), forward.command, deadline, runs_at);
     }
 
     fn is_in_time(&self, planned: Epoch, plan: &CheckedTarget) -> bool {

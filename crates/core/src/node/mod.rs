@@ -217,7 +217,7 @@ impl Node {
             Input::Presence(changes) => self.on_own_registry_changes(changes),
             Input::Withdraw => self.withdraw(),
             Input::LookAtClients => self.check_clients_now(),
-            Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
+            Input::LookAtGroups => self.consistent.poll_statuses(&mut self.site),
             Input::Tick => self.on_tick(None),
         }
         self.leave(None, out);
@@ -486,11 +486,11 @@ impl Node {
                 Local::StampFor(replica, attempt, key, put) => {
                     self.hints.stamp(replica, attempt, key, *put, &mut self.site);
                 }
-                Local::Begin(origin, command, deadline, place) => match (origin, place, &mut storage) {
+                Local::Begin(origin, command, deadline, runs_at) => match (origin, runs_at, &mut storage) {
                     (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {
                         self.begin_at_hand(origin, *command, deadline, *storage);
                     }
-                    _ => self.begin(origin, *command, deadline, place),
+                    _ => self.begin(origin, *command, deadline, runs_at),
                 },
                 Local::HandOver(why, Origin::Forwarder(node, op), ..) => {
                     self.leave_forwarded(node, op);
