@@ -34,7 +34,7 @@ impl Node {
         self.site.memory_budget.is_spent = is_spent;
     }
 
-    /// The bytes of that budget that reads have reserved.
+    /// The bytes of the memory budget for read replies that reads have reserved.
     #[must_use]
     pub fn read_budget_taken(&self) -> usize {
         self.site.memory_budget.taken()
@@ -47,7 +47,7 @@ impl Node {
             return None;
         }
         self.site.stats.requests += 1;
-        // Calls have bounds of their own.
+        // Calls to consistent buckets bypass admission control: they have bounds of their own.
         if matches!(request.command, Command::Call(_)) || self.admission.enter() {
             return Some(request);
         }

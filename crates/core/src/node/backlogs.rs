@@ -1,4 +1,5 @@
-//! The backlogs of background work, as operators see them. Every time left that a node reports comes from here.
+//! The backlogs of background work, as operators see them. All estimates of remaining time that a node reports come
+//! from here.
 
 use super::Node;
 use crate::protocol::work::Work;
@@ -8,7 +9,7 @@ use crate::site::background::Backlog;
 pub const SWEEP: &str = "sweep";
 
 impl Node {
-    /// What a kind of work has left. Work that is paused has no time left.
+    /// The backlog of one kind of work. Paused work has no estimate of its remaining time.
     #[must_use]
     pub fn backlog(&self, work: Work) -> Backlog {
         let background = &self.site.background;
@@ -27,14 +28,14 @@ impl Node {
         self.site.background.sweep.backlog(self.site.now.time)
     }
 
-    /// All of these, by their names.
+    /// The backlogs of all kinds of work and of the expiry sweep, by their names.
     #[must_use]
     pub fn backlogs(&self) -> Vec<(&'static str, Backlog)> {
         let of_work = Work::ALL.into_iter().map(|work| (work.name(), self.backlog(work)));
         of_work.chain([(SWEEP, self.sweep_backlog())]).collect()
     }
 
-    /// Runs with the housekeeping.
+    /// Samples the backlog of the expiry sweep. Runs with the housekeeping.
     pub(super) fn check_sweeps(&mut self) {
         let (backlog, trend) = (self.consistent.sweep_backlog(), &mut self.site.background.sweep);
         trend.set(backlog.records);

@@ -16,9 +16,9 @@ use crate::model::bucket::{Mode, PipelineOrder};
 use crate::protocol::client_registry::{Change, Endpoint, RegistryMessage, Status, Topology};
 use crate::protocol::effect::{Effect, Outbox};
 
-/// How often a node looks whether it is ready and whether it leads, in milliseconds.
+/// How often a node checks whether it is ready and whether it leads, in milliseconds.
 const CHECK_MS: u64 = 100;
-/// The same for the leaders of database 0's groups, which may be thousands.
+/// How often it checks the leaders of database 0's groups, which may be thousands, in milliseconds.
 const OWNERS_CHECK_MS: u64 = 500;
 
 /// What a node keeps once it serves clients.
@@ -52,7 +52,7 @@ impl Node {
         self.leave(None, out);
     }
 
-    /// The node is about to stop, and clients had better use another.
+    /// Reports this node as not ready, so that clients turn to another before it stops.
     pub(super) fn withdraw(&mut self) {
         if let Some(clients) = &mut self.clients {
             clients.is_withdrawn = true;
@@ -158,8 +158,8 @@ impl Node {
         serving.map(|(id, group)| (id, group.slots)).collect()
     }
 
-    /// The bucket whose leader is the best primary: that of the first database that is consistent, and in use if any
-    /// is.
+    /// The bucket whose leader is the best primary: that of the first consistent database that is in use, or else of
+    /// the first consistent one.
     fn followed_group(&self) -> Option<BucketId> {
         let catalog = &self.site.catalog;
         let buckets = catalog.databases().values().filter_map(|name| catalog.named(name));
@@ -168,7 +168,8 @@ impl Node {
         consistent.map(|bucket| bucket.id).min_by_key(is_unused)
     }
 
-    /// Why the commands of database 0 would fail here. Readiness counts the node's own data centre alone.
+    /// Why the commands of database 0 would fail at this node for lack of a majority. Readiness does not cover that,
+    /// since it counts only the node's own data centre.
     fn isolation(&self) -> Option<String> {
         let catalog = &self.site.catalog;
         let bucket = catalog.named(catalog.database(0)?)?;

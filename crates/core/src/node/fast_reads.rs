@@ -81,7 +81,8 @@ impl Node {
     }
 }
 
-/// The value of a string, borrowed from where it lies: `Some(None)` if there is none, `None`: it takes a get.
+/// The value of a string, borrowed from where it lies: `Some(None)` if there is none, and `None` if the normal path is
+/// needed.
 fn string<'a>(
     bucket: BucketId,
     key: &[u8],
@@ -102,7 +103,7 @@ fn string<'a>(
     }
 }
 
-/// Answers a get; `None`: it takes an operation.
+/// Answers a get; `None` if the normal path is needed.
 fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
     let (bucket, key) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
     let record = local_replica.at_hand(&key, bucket, site, storage)?;
@@ -111,7 +112,7 @@ fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut i
     Some(Outcome::Found(Box::new(found)))
 }
 
-/// Answers a view of named fields; `None`: it takes an operation.
+/// Answers a view of named fields; `None` if the normal path is needed.
 fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
     let Want::Fields(_) = &command.want else { return None };
     let (bucket, head) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
@@ -132,7 +133,7 @@ fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage:
         bytes += record.as_ref().map_or(0, |record| record.weight());
         records.push(record);
     }
-    // Too much to gather is refused, and a refusal is left to the operation.
+    // A view of too many bytes is refused, and that is left to the normal path.
     if bytes > GATHER_BYTES_MAX {
         return None;
     }

@@ -28,8 +28,8 @@ impl Node {
         self.check_clients_now();
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
-        // Before this node's greeting: a peer that answers it has then heard that this node is alive, and has said who
-        // else is.
+        // Gossip goes out before this node's greeting. So a peer that answers the greeting has heard that this node is
+        // alive, and has said who else is.
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
@@ -106,7 +106,8 @@ impl Node {
         self.site.note_disk(node, load.lacks_disk_space());
     }
 
-    /// What the driver has measured. The others hear of it with the next period of gossip.
+    /// Sets this node's disk usage and readiness, as the driver has measured them. Peers hear of it with the next
+    /// period of gossip.
     pub fn set_usage(&mut self, usage: Usage) {
         self.usage = Some(usage);
     }
@@ -135,7 +136,7 @@ impl Node {
         view
     }
 
-    /// What gossip says of this node.
+    /// The load that this node reports through gossip.
     pub(super) fn load(&self) -> Load {
         let may_tell_time = self.ring().cluster().has_feature(features::UPKEEP);
         Load {

@@ -118,7 +118,8 @@ impl Node {
                 }
             }
             Message::Pull(pull) => self.on_pull(from, pull),
-            // It was requested before other pages filled the backlog.
+            // The page was requested before other pages filled the backlog. There is no room for it now, so it counts
+            // as refused.
             Message::PullReply(reply) if self.site.backlog.is_full(Account::Copied) => {
                 self.rebuild.on_refused(from, reply.op, self.site.now.time);
             }
@@ -196,7 +197,7 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
             return;
         }
-        // It would be removed along with the old disk's obsolete records.
+        // On an old disk that has not settled, the write would be removed along with the obsolete records.
         if self.site.is_unsettled {
             self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;
@@ -257,7 +258,7 @@ impl Node {
         let reason = match forward::plan_of(&forward.command, &self.site) {
             Ok(plan) if !self.is_in_time(forward.epoch, &plan) => Some(Refusal::WrongEpoch),
             Ok(plan) => self.reason_not_to_run(&forward.command, &plan, runs_at),
-            // Its checks fail: run it, so that the client is told which.
+            // The command is invalid. It runs all the same, so that the client is told why.
             Err(_) => None,
         };
         let reason =

@@ -67,7 +67,7 @@ pub use self::backlogs::SWEEP;
 const PULSE_MS: u64 = 5_000;
 /// Gossip has its own random generator, so that it does not perturb other random choices.
 const GOSSIP_SEED: u64 = 0x676f_7373_6970;
-/// So does the cluster group.
+/// The cluster group has its own random generator too.
 const GROUP_SEED: u64 = 0x0067_726f_7570;
 /// How often the housekeeping of peers and rebuilds runs, in milliseconds.
 const HOUSEKEEPING_MS: u64 = 500;
@@ -109,7 +109,7 @@ pub struct Node {
     /// `None` until the driver says where clients find this node.
     clients: Option<Clients>,
     pulls: BTreeMap<Token, Giving>,
-    /// It is about to stop.
+    /// The node is about to stop.
     is_leaving: bool,
     /// What the driver has measured last.
     usage: Option<Usage>,
@@ -442,7 +442,7 @@ impl Node {
         let has_jumped = self.site.has_just_jumped();
         if now.time >= self.pulse_at || has_jumped {
             self.pulse_at = now.time.plus_ms(PULSE_MS);
-            // Digests keep the others fresh.
+            // Peers that have recently got a gossip message need no pulse.
             let is_stale = |node: &NodeId| has_jumped || self.gossip.said_at(*node).plus_ms(PULSE_MS / 2) <= now.time;
             let peers: Vec<NodeId> = self.site.peers.connected().filter(is_stale).collect();
             if !peers.is_empty() {
@@ -511,7 +511,8 @@ impl Node {
 
     fn hand(&mut self, id: OpId, event: Event) {
         let Some(operation) = self.operations.find(id) else {
-            // This node may since have become a replica of what it holds hints for.
+            // The reply may be to a hint that this node has delivered to itself: it may have become a replica of what
+            // it holds hints for.
             if let Event::Wrote(from, attempt, result) = &event {
                 let (op, attempt, result) = (id, *attempt, result.clone());
                 self.hints

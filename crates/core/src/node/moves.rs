@@ -15,15 +15,16 @@ use crate::model::storage::{DiskSpace, ReplicaState};
 use crate::recovery::moves::{PROPOSAL_INTERVAL_MS, inherits, is_copied_by_other, next_step};
 use crate::recovery::rebuild::Aim;
 
-/// How soon to look whether the updates have ended that a step waits for, in milliseconds.
+/// How soon to check again whether the updates that a step waits for have ended, in milliseconds.
 const DRAIN_MS: u64 = 1;
 
 impl Node {
-    /// Takes up every place that has changed since the ring `before`.
+    /// Acts on every place whose replicas have changed since the ring `before`.
     pub(super) fn follow_places(&mut self, before: &Ring) {
         let ring = Arc::clone(self.ring());
         let has_lost_member = before.members().iter().any(|member| ring.member(member.id).is_none());
-        // A disk that was lost may have known a bucket that is new to this one.
+        // A new bucket is empty, so its replica is complete at once. That does not hold after a disk was lost, which
+        // may have known the bucket.
         let remembers_all = !self.site.is_unsettled && self.site.replica_states.buckets_rebuilding().next().is_none();
         for place in ring.places() {
             let is_new = before.part(place).is_none();
@@ -60,14 +61,15 @@ impl Node {
         self.moves.check_soon(is_working, &self.site);
     }
 
-    /// Cleanup has got a page. After its last one, no step has to wait for further ones.
+    /// Called after each page of cleanup. Once cleanup is idle, the steps that are ready need not wait to be batched
+    /// with further ones.
     pub(super) fn on_cleaned(&mut self) {
         if self.cleanup.is_idle() && self.moves.batches_proposals() {
             self.check_moves_soon();
         }
     }
 
-    /// For the simulator: more steps of moves then fit into a run.
+    /// For the simulator: proposes the steps of moves without batching them, so that more fit into a run.
     pub fn skip_batching(&mut self) {
         self.moves.skips_batching = true;
     }
@@ -96,7 +98,7 @@ impl Node {
             (Role::Target, Some(ReplicaState::Complete)) if active(Mutant::FormerJoins) => {
                 self.on_pulled(place, Aim::FirstCopy)
             }
-            // It is taken up again when it is clear.
+            // A place that is being cleaned up is taken up again once it is empty.
             (_, Some(ReplicaState::Clearing)) | (Role::Former | Role::Nobody, None) => {}
             (Role::Replica, Some(ReplicaState::Complete)) if self.inherits(place) => {
                 self.pull(place, Aim::CatchUp, ReplicaState::Complete)
@@ -116,7 +118,7 @@ impl Node {
         if self.rebuild.begin(place, aim, &self.site) {
             self.on_pulled(place, aim);
         } else if self.site.replica_states.of(place) != Some(meanwhile) {
-            // Its hints may be older than the copy.
+            // If this node has hints for the place, the epoch stored for them stays: they may be older than the copy.
             if aim == Aim::FirstCopy && !self.hints.has_for(place, &self.site) {
                 self.site.begin_keeping(place);
             }
@@ -124,7 +126,7 @@ impl Node {
         }
     }
 
-    /// All that was to be read of a place is here, durably.
+    /// Called when all pages of a place have been pulled and are durable.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
         self.check_moves_soon();
         if aim == Aim::FirstCopy || self.site.replica_states.is_complete(place) {
@@ -203,7 +205,8 @@ impl Node {
         }
     }
 
-    /// Takes out the steps that another primary replica is to propose. False while updates have to end here first.
+    /// Removes the steps that a partition's outgoing primary replica, on another node, is to propose. Returns false
+    /// while updates at this node must end before the rest is proposed.
     fn hand_over(&mut self, steps: &mut Vec<(cluster::PartId, u64, Step)>) -> bool {
         let (now, site) = (self.site.now.time, &mut self.site);
         let cluster = site.routing.ring().cluster();
@@ -242,12 +245,13 @@ impl Node {
         is_done && self.moves.is_saved(place)
     }
 
-    /// During a change writes need both sides. So none begins that would have to wait for a node that is away.
+    /// True if a step of a move can be proposed now. During a change, writes need both the old and the new replicas, so
+    /// no change begins that would have to wait for a node that is away.
     fn can_follow_through(&self, step: Step, part: &Part) -> bool {
         let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
         let Step::Join { source, target } = step else {
-            // Nor do reads turn to a target that has been away since it was ready. It proposes that itself, once its
-            // copy is complete.
+            // Reads don't switch to a target that has been away since it was ready. The target proposes that step
+            // itself, once its copy is complete.
             let is_back =
                 |node| self.moves.greeted_in.get(&node) >= Some(&part.epoch) && !active(Mutant::OldReadyCounts);
             let target = part.change.and_then(|change| change.target);

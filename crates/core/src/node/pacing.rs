@@ -36,7 +36,7 @@ impl Node {
             .advance(now, requests, self.admission.is_pressed(now));
     }
 
-    /// Runs with the housekeeping.
+    /// Samples the backlog of transfers, and updates what their pace depends on. Runs with the housekeeping.
     pub(super) fn check_transfers(&mut self) {
         self.moves.note_requests(self.requests_so_far());
         self.cleanup.is_spread = self.moves.batches_proposals();

@@ -65,8 +65,9 @@ impl Node {
         Ok(())
     }
 
-    /// Only this data centre counts: if another is lost, a load balancer must still find the nodes of this one. From
-    /// three machines on it counts machines, so that the one with the most nodes may stop.
+    /// Checks that this node reaches a majority. Only its own data centre counts: if another is lost, a load balancer
+    /// must still find the nodes of this one. With three or more machines it counts machines instead of nodes, so that
+    /// the one with the most nodes may stop.
     fn majority_nearby(&self) -> Result<(), String> {
         let places = &self.site.routing;
         let near = (places.members().iter()).filter(|member| places.dc_of(member.id) == places.own_dc());
@@ -96,7 +97,8 @@ impl Node {
         self.site.routing.ring().member(node).map_or("", |member| &member.name)
     }
 
-    /// A group without a leader does not count: it must not take this node away from the clients of other buckets.
+    /// The name of a consistent bucket whose replica this node has yet to get. A group without a leader does not count:
+    /// it must not take this node away from the clients of other buckets.
     fn group_being_copied(&self) -> Option<&str> {
         let cluster = self.ring().cluster();
         let lacking = self.consistent.unhealthy_views(&self.site).find(|group| {

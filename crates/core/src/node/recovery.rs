@@ -155,7 +155,7 @@ impl Node {
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);
         let file = corrupt.file.clone();
         self.site.notice(Notice::Corruption { file, can_rebuild });
-        // Without other copies what can still be read of the file is all there is.
+        // Without other copies the file is kept: what can still be read of it is all there is.
         if !can_rebuild {
             return;
         }

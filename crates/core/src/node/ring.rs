@@ -23,7 +23,8 @@ impl Node {
         }
     }
 
-    /// From now on a node that copies from this one under the new ring finds all that this one has ever acknowledged.
+    /// Switches to the new ring, once all writes accepted before it are durable. So a node that copies from this one
+    /// under the new ring finds all that this one has ever acknowledged.
     pub(super) fn act_on_ring(&mut self) {
         if !self.site.routing.is_changing() {
             return;
@@ -50,7 +51,8 @@ impl Node {
         self.wake_operations();
     }
 
-    /// A peer names the ring on which it acts. If that is a new one, it may now take what it has refused.
+    /// Notes the ring on which a peer acts. If that is a new one, the peer may now accept the requests that it has
+    /// refused.
     pub(super) fn on_ring_number(&mut self, from: NodeId, number: u64) {
         if self.on_other_ring.contains(&from) && number > self.site.peers.ring_number_of(from) {
             self.on_other_ring.remove(&from);
@@ -102,8 +104,8 @@ impl Node {
         need.is_ok_and(|need| need.count() == 1)
     }
 
-    /// The doubt ends once all peers have accepted this disk or the time is up, unless a peer has named a newer ring.
-    /// One peer is not enough: a restored node and a wiped one would confirm each other.
+    /// Ends a starting node's doubt about its ring once all peers have accepted this disk or the time is up, unless a
+    /// peer has named a newer ring. One peer is not enough: a restored node and a wiped one would confirm each other.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
         let (peers, members) = (&self.site.peers, self.site.routing.members());
@@ -124,7 +126,7 @@ impl Node {
         }
     }
 
-    /// Commands that have waited for the new ring until their deadline: nothing of them was done.
+    /// Refuses the commands that have waited for the new ring until their deadline. They had no effect.
     pub(super) fn refuse_postponed(&mut self) {
         let now = self.site.now.time;
         for (origin, ..) in self.postponed.extract_if(.., |waiting| waiting.2 <= now) {

@@ -81,7 +81,8 @@ impl Node {
     /// This node's disk is not the one it had, and may hold records that all others have collected since. The node must
     /// find out before it reports that it has settled.
     pub(super) fn begin_settling(&mut self) {
-        // In a new directory there is nothing older: it settles at once, and learns what others may ask it for.
+        // A new data directory has no old records, so the node settles at once. It still learns the GC generations, for
+        // which other nodes may ask it.
         let is_new = !self.boots.has_a_past();
         let kept = self.hints.old_places(&self.site);
         self.quarantine.open(is_new, kept, &self.site);
@@ -102,7 +103,7 @@ impl Node {
         self.site.replica_states.rebuilding().collect()
     }
 
-    /// Settles once everything is known.
+    /// Ends the quarantine of an old disk, once the peers have said what tombstone GC has collected.
     pub(super) fn advance_settling(&mut self) {
         let Some(collected) = self.quarantine.take_known(&self.cleanup, &self.site) else {
             return;
@@ -120,7 +121,8 @@ impl Node {
                 continue;
             }
             self.site.keep_generation(partition, bucket, known);
-            // What had come before it was known to be behind is gone with the rest.
+            // Records that arrived before the disk was known to be old were put aside with the rest, so the place is
+            // rebuilt.
             if was_behind && self.site.routing.is_replica(self.site.id, place) {
                 self.begin_rebuild(place);
             }

@@ -115,7 +115,7 @@ impl Node {
         self.site.id
     }
 
-    /// The cluster, for a node that is to begin its log with it.
+    /// The cluster state, for a node that is to begin its log with it.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.group.snapshot()
@@ -160,7 +160,8 @@ impl Node {
         self.scrub.set_period_ms(period_ms, &self.site);
     }
 
-    /// For tests of the fences: this node lets no updates end before a partition gets another primary replica.
+    /// For tests of fencing: this node does not wait for updates to end before a partition gets another primary
+    /// replica.
     pub fn skip_handovers(&mut self) {
         self.site.handovers.timeout_ms = 0;
     }
@@ -218,8 +219,8 @@ impl Node {
             + self.site.locks.len()
     }
 
-    /// True if something is in flight for which a clean stop waits. The calls that a transaction has left behind are
-    /// not among that: the groups do without them, and their answers no longer reach a node that is stopping.
+    /// True if something is in flight for which a clean stop waits. It does not wait for the remaining calls of
+    /// coordinator tasks: the groups recover without them, and their answers no longer reach a node that is stopping.
     #[must_use]
     pub fn holds_up_stop(&self) -> bool {
         self.in_flight() > self.consistent.calls_without_client()
@@ -231,11 +232,11 @@ impl Node {
         self.consistent.views(&self.site)
     }
 
-    /// How a consistent bucket could go on that has lost its majority, by what its nodes said after
+    /// Plans the rescue of a group that has lost its majority, from the statuses that its nodes reported after
     /// `Input::LookAtGroups`.
     ///
     /// # Errors
-    /// Why it is not rescued.
+    /// Why the group is not rescued.
     pub fn bucket_rescue(&self, group: GroupId) -> Result<consistent::Rescue, consistent::NoRescue> {
         self.consistent.rescue(group, &self.site)
     }
@@ -289,7 +290,8 @@ impl Node {
         (state.heartbeat > 0).then_some(state.load)
     }
 
-    /// How much less than usual this node trusts its suspicions of others: 1 is full trust.
+    /// The factor by which this node lengthens its failure detector's timeouts, because it may be slow itself. Normally
+    /// it is 1.
     #[must_use]
     pub fn patience(&self) -> f64 {
         self.gossip.timeout_factor()
@@ -319,7 +321,8 @@ impl Node {
         self.site.is_clock_healthy()
     }
 
-    /// If times to live are counted from the peers' clocks: what those said at `Time(0)`.
+    /// The peers' wall clock at this node's `Time(0)`, if times to live are counted from it because this node's own
+    /// clock is off.
     #[must_use]
     pub fn peers_wall_at_start(&self) -> Option<Wall> {
         let (agreed, now) = (self.site.agreed_wall(), self.site.now);

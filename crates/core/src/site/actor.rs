@@ -44,7 +44,7 @@ pub struct Stamper {
     /// Key epochs that stamped as a fallback. Their dots may be only partly known here, so this node does not continue
     /// them if it becomes a replica.
     as_fallback: Numbers,
-    /// It has stamped a record of a memory bucket, which no restart preserves.
+    /// This actor epoch has stamped a record of a memory bucket, which no restart preserves.
     stamps_in_memory: bool,
     /// The actor epoch from before the clean stop may still resume in place of this one.
     may_resume: bool,
@@ -133,8 +133,8 @@ impl Stamper {
         self.has_stamped = true;
         let mine = |actor: &ActorId| {
             let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
-            // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has
-            // replaced them.
+            // An actor with too many entries stops: after a forged gap in its counters, each new dot is one more entry.
+            // Pruning removes them once another actor has replaced them.
             let is_valid = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
             is_of_this_actor_epoch && !self.collected.contains(actor.key_epoch) && is_valid()
         };

@@ -109,7 +109,7 @@ pub struct Admission<R> {
     running: usize,
     forwarded: usize,
     waiting: VecDeque<Entry<R>>,
-    /// When a waiting request's own deadline comes before the queue's limit.
+    /// The earliest deadline of a waiting request that comes before the queue's own time limit.
     hurried_at: Time,
     /// Since when the queue has not been empty.
     standing_since: Option<Time>,
@@ -133,7 +133,7 @@ impl<R> Default for Admission<R> {
 }
 
 impl<R> Admission<R> {
-    /// Changes the bounds; what runs goes on.
+    /// Changes the bounds. Running requests are not affected.
     pub(crate) fn set_limits(&mut self, limits: AdmissionLimits) {
         self.limits = AdmissionLimits {
             running_max: limits.running_max.clamp(1, OPERATIONS_MAX),
@@ -173,7 +173,7 @@ impl<R> Admission<R> {
         self.running = self.running.saturating_sub(1);
     }
 
-    /// The next one that may begin.
+    /// The next waiting request, if it may begin.
     pub fn next(&mut self, now: Time) -> Option<R> {
         if self.running >= self.limits.running_max {
             return None;
@@ -187,7 +187,7 @@ impl<R> Admission<R> {
         Some(request)
     }
 
-    /// Takes out those that have waited too long.
+    /// Removes and returns the requests that have waited too long.
     pub fn shed(&mut self, now: Time) -> Vec<R> {
         let mut late = Vec::new();
         while self.waiting.front().is_some_and(|entry| now >= self.late_at(entry)) {
@@ -218,7 +218,7 @@ impl<R> Admission<R> {
         }
     }
 
-    /// When the next one will have waited too long.
+    /// When the next request will have waited too long.
     #[must_use]
     pub fn due(&self) -> Time {
         let first = self.waiting.front().map_or(Time::NEVER, |entry| self.late_at(entry));

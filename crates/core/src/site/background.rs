@@ -35,7 +35,7 @@ const PAGE_RECORD_BYTES: u64 = 1 << 10;
 /// The settings and the rate of one kind of work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pace {
-    /// Nothing new is begun; what is in flight ends.
+    /// No new work begins; work in flight runs to its end.
     pub paused: bool,
     /// The operator's ceiling. By default it is [`BUDGET_MAX`], and so none.
     pub bytes_per_second: u64,
@@ -157,7 +157,7 @@ impl Runs {
         self.is_going && !self.is_whole
     }
 
-    /// A pass has ended, and all that it began: so has the run, unless it needs another one.
+    /// Notes that a pass has ended, with all work that it began. The run ends too, unless it needs another pass.
     pub(crate) fn end_pass(&mut self) {
         self.is_going &= !self.is_whole;
     }
@@ -248,8 +248,9 @@ impl Background {
         self.share_out();
     }
 
-    /// Follows the feedback. `requests` counts the reads and writes that this node has taken part in since its start,
-    /// and `are_queueing` is true while some wait to be admitted.
+    /// Adjusts the budget and the shares of each kind of work, once per period of the controller. `requests` counts the
+    /// reads and writes that this node has taken part in since its start, and `are_queueing` is true while some wait to
+    /// be admitted.
     pub(crate) fn advance(&mut self, now: Time, requests: u64, are_queueing: bool) {
         if self.controller.advance(now, requests, are_queueing) {
             self.trends.iter_mut().for_each(|trend| trend.advance(now));
@@ -259,8 +260,8 @@ impl Background {
         }
     }
 
-    /// A raised floor stays until half of the backlog is gone. If it fell as soon as the growth ended, the backlog
-    /// would grow in fits for ever.
+    /// Doubles the floor of tombstone GC while its backlog grows. A raised floor stays until half of the backlog is
+    /// gone: if it fell as soon as the growth ended, the backlog would grow in spurts for ever.
     fn follow_gc_backlog(&mut self, now: Time) {
         let trend = &self.trends[Work::TombstoneGc as usize];
         let (spans, records) = (

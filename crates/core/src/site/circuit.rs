@@ -17,7 +17,7 @@ const LOST_MS: u64 = 5_000;
 /// An answer is slow if it takes longer than this, and this many times the peer's minimum latency.
 const SLOW_US_MIN: u64 = 20_000;
 const SLOW_FACTOR: u64 = 8;
-/// The limit is lowered by this, at most once in this time.
+/// The limit is multiplied by this after a slow answer, at most once in [`DECREASE_GAP_MS`].
 const DECREASE: f64 = 0.7;
 const DECREASE_GAP_MS: u64 = 100;
 /// The minimum latency is taken over one or two windows of this length.
@@ -28,7 +28,7 @@ const P95_STEP: f64 = 0.1;
 /// One peer's circuit, for operators.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CircuitView {
-    /// It answers no reads.
+    /// The peer is stalled: it answers no reads.
     pub is_open: bool,
     /// Reads in flight.
     pub in_flight: usize,
@@ -194,7 +194,7 @@ impl Circuits {
         }
     }
 
-    /// Its answer came.
+    /// A read was answered.
     pub(crate) fn on_answer(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         let Some(circuit) = self.circuits.get_mut(&node) else {
             return;

@@ -19,7 +19,7 @@ use crate::site::Site;
 pub(crate) const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 /// A slice is due once this part of its bytes is garbage.
 const GARBAGE_PART: u128 = 8;
-/// Less garbage waits as long as it would take to scan all slices at this rate.
+/// A slice with less garbage waits for as long as a scan of all slices would take at this rate.
 const DELAY_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Some deaths are not expected, such as that of a field which arrives after its key's delete. So any slice is scanned
 /// again after this long, in milliseconds.
@@ -66,10 +66,10 @@ struct Slice {
     since: Time,
     /// No garbage is expected before this.
     first: Time,
-    /// What that scan left in it. Without bytes it is due at `first`.
+    /// The records and bytes that the last scan left in the slice. A slice without bytes is due at `first`.
     records: u64,
     bytes: u64,
-    /// The records among those that are no fields.
+    /// How many of those records are not fields of hashes.
     keys: u64,
     /// A histogram of when its records become garbage.
     dying: [u32; BINS],
@@ -209,7 +209,7 @@ impl Deaths {
         }
     }
 
-    /// A record is worth another look from then on, although no space is gained.
+    /// Has a record scanned again from `at` on, although that frees no space.
     pub(crate) fn revisit(&mut self, key: &RecordKey, at: Time) {
         if let Some(slice) = self.slice_mut(key) {
             slice.first = slice.first.min(at);

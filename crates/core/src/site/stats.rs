@@ -15,7 +15,7 @@ pub struct Stats {
     pub transactions: u64,
     /// Keys that this node has deleted as a leader, because their ttl had ended.
     pub expired_keys: u64,
-    /// The same because their bucket was above its size.
+    /// Keys that this node has evicted as a leader, because their bucket was above its size limit.
     pub evicted_keys: u64,
     /// Records of change feeds and streams that this node has deleted early as a leader, because the disks were full.
     pub dropped_changes: u64,
@@ -71,7 +71,7 @@ pub struct Stats {
     pub hints_stamped: u64,
     /// Hints refused for lack of space.
     pub hints_refused: u64,
-    /// Hints looked at to find what can be sent.
+    /// Hints examined to find those that can be sent.
     pub hints_looked_at: u64,
     /// Hints dropped because this node runs on an older disk.
     pub hints_dropped: u64,

@@ -30,9 +30,9 @@ const FLOOR: u64 = 2 << 20;
 const WINDOW_BYTES: u64 = 32 << 10;
 /// A request has met a queue if it takes so many times as long as usual. It may wait for two syncs without one.
 const QUEUED_FACTOR: u64 = 3;
-/// What a command costs beside its bytes, as a record does in its weight: small ones take time by their number.
+/// The bytes that a command costs beyond its payload: the time that small ones take depends on their number.
 const COMMAND_BYTES: usize = 128;
-/// Requests that are late may make up for this much, in microseconds: timers fire about a millisecond late.
+/// The pace may catch up by this many microseconds, since timers fire about a millisecond late.
 const SLACK_US: u64 = 2_000;
 /// Most requests that wait or run, unless admission control allows fewer. Further ones are refused.
 const REQUESTS_MAX: usize = 256;
@@ -41,7 +41,7 @@ const REQUESTS_MAX: usize = 256;
 struct Waiting {
     request: Request,
     deadline: Time,
-    /// It begins once half of its time is over, whatever the pace, and has the other half to run.
+    /// The request begins once half of its time is over, whatever the pace, and has the other half to run.
     overdue_at: Time,
 }
 
@@ -59,14 +59,15 @@ pub(super) struct Bulk {
     /// How long a request takes without a queue, in microseconds.
     usual_us: Option<u64>,
     rooms: Rooms,
-    /// When the last request is paid for at the controllers' rate, and when at the floor.
+    /// When the next request may begin at the controllers' rate, and when at [`FLOOR`].
     paced_until: Time,
     floor_until: Time,
     /// No waiting request can begin before this.
     due: Time,
 }
 
-/// A call that may wait for an element would hold its place in the window for as long.
+/// True for a command that is paced as a bulk request. A blocking call never is: it would hold its place in the window
+/// while it waits.
 pub(super) fn is_bulk(command: &Command) -> bool {
     match command {
         Command::Batch(batch) => batch.commands.first().is_some_and(is_bulk),
@@ -147,7 +148,7 @@ impl Bulk {
         self.due = now;
     }
 
-    /// The first request, if it may begin now. An overdue one takes those before it along.
+    /// The first waiting request, if it may begin now. If any request is overdue, so may all that wait before it.
     fn next(&mut self, site: &mut Site) -> Option<Waiting> {
         let now = site.now.time;
         self.rooms.ask(site);
@@ -186,13 +187,15 @@ impl Bulk {
         }
     }
 
-    /// More requests in flight bridge a long round trip. Where they queue, more would only lengthen the clients' wait.
+    /// True if some running request takes so long that it has probably met a queue. More requests in flight bridge a
+    /// long round trip, but in a queue they would only lengthen the clients' wait.
     fn may_be_queueing(&self, now: Time) -> bool {
         let queued_us = QUEUED_FACTOR * self.usual_us.unwrap_or(0);
         (self.running.values()).any(|running| now.0.saturating_sub(running.since.0) >= queued_us)
     }
 
-    /// A request that begins before its turn leaves no debt, so a turn is never further off than one request's cost.
+    /// Counts a request against the pace. One that begins early adds no debt, so the next never waits longer than one
+    /// request's cost.
     fn pay(&mut self, cost: u64, bytes_per_second: u64, now: Time) {
         self.floor_until = Time(now.0 + microseconds_at(FLOOR, cost));
         if !active(Mutant::BulkUnpaced) {

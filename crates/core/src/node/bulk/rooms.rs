@@ -1,5 +1,6 @@
-//! What the cluster's clients leave for bulk requests. These load nodes whose clients their coordinator never meets,
-//! such as a group's leader, and a replica can't tell them from those of clients. So the coordinator asks its peers.
+//! Finds how much capacity the cluster's clients leave for bulk requests. Bulk requests also load other nodes, such as
+//! a group's leader, whose clients the coordinator never sees. And a replica can't tell them from clients' requests. So
+//! the coordinator polls its peers, and slows down for the busiest.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ const FRESH_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Rooms {
-    /// The requests of this node's clients when it last looked.
+    /// The count of this node's client requests at the last check.
     requests_seen: u64,
     has_clients_until: Time,
     /// Each peer's last answer, and until when it counts.

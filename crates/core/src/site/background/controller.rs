@@ -18,7 +18,8 @@ const CONGESTED_PERCENT: u64 = 7;
 const JAMMED_PERCENT: u64 = 20;
 /// A calm period adds the budget divided by this.
 const GROWTH_PARTS: u64 = 8;
-/// An idle node looks only at its housekeeping, and makes up for at most so many periods.
+/// An idle node wakes only for its housekeeping. It then grows the budget for the periods that it has missed, but for
+/// at most this many.
 const PERIODS_MAX: u64 = 5;
 /// A node has clients for this long after the last request that it took part in, in milliseconds.
 const CLIENTS_MS: u64 = 1_000;
@@ -42,11 +43,11 @@ pub struct Delays {
     pub sync_us: u64,
 }
 
-/// Times one sync after the other.
+/// Measures the duration of syncs, one at a time.
 #[derive(Debug, Default)]
 struct Syncs {
     timed: Option<(Token, Time)>,
-    /// Of those that have ended in this period.
+    /// The number and total duration of the measured syncs that have ended in this period.
     count: u64,
     total_us: u64,
     /// The least mean of a period, in this window and in the one before.
@@ -89,7 +90,8 @@ pub struct Controller {
     syncs: Syncs,
     requests_before: u64,
     has_clients_until: Time,
-    /// Kept apart, or nodes that pull from one another would report their clients back and forth for ever.
+    /// Until then, a node from which this one pulls has clients. That is kept apart from `has_clients_until`, or nodes
+    /// that pull from one another would report their clients back and forth for ever.
     source_has_clients_until: Time,
     is_yielding_until: Time,
 }
@@ -131,7 +133,8 @@ impl Controller {
         now < self.is_yielding_until
     }
 
-    /// True if a client may feel delays at this node. A source may share its machine, or its link.
+    /// True if a client may feel delays at this node. That includes the clients of a node from which this one pulls,
+    /// which may share its machine or its link.
     #[must_use]
     pub fn is_felt(&self, now: Time) -> bool {
         self.has_clients(now) || now < self.source_has_clients_until

@@ -1,5 +1,5 @@
-//! The rate at which a pass ends in time, although its size is not known: only the bytes that it has read, and how far
-//! it has come.
+//! Finds the rate at which a pass over the data ends by its deadline. The size of the pass is not known: only the bytes
+//! that it has read, and what share of it is done.
 
 /// A pass that is late goes at most this many times as fast as one that is on time. It has no claim on the whole disk.
 const HURRY_MAX: u64 = 2;

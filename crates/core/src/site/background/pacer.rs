@@ -3,7 +3,7 @@
 
 use crate::base::time::Time;
 
-/// Work that is late may make up for this much, in microseconds: timers fire about a millisecond late.
+/// The pace may catch up by this many microseconds, since timers fire about a millisecond late.
 const SLACK_US: u64 = 2_000;
 
 /// Spaces pages evenly. Each is charged as much as the last one when it begins, and the difference when it ends.

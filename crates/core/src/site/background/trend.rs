@@ -18,7 +18,7 @@ const GROWTH_RECORDS_MIN: u64 = 10_000;
 /// What a kind of work has left to do, for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Backlog {
-    /// As the work estimates them.
+    /// The records left, as the work estimates them.
     pub records: u64,
     /// By how many records it has changed in a second, over the last two minutes.
     pub records_per_second: i64,
@@ -38,13 +38,13 @@ struct Sample {
 
 #[derive(Debug, Default)]
 pub(crate) struct Trend {
-    /// The work is there at its start, so a backlog that rises is an estimate that is being learnt.
+    /// All of the work exists when it starts, so a rise of the backlog only means that the estimate is improving.
     is_finite: bool,
     records: u64,
     lag_ms: u64,
     /// Since the backlog was last empty or its pace was changed, the oldest first.
     samples: VecDeque<Sample>,
-    /// When this span began, and its low.
+    /// When this span began, and the lowest backlog in it.
     span: Option<Sample>,
     low_before: Option<u64>,
     /// The backlog when it last failed to grow.
@@ -119,7 +119,8 @@ impl Trend {
         self.level.filter(has_grown).map(|level| level.at)
     }
 
-    /// True if it has lost more on the whole than it has gained in between. A level backlog goes up and down.
+    /// True if the backlog's net loss exceeds the sum of its gains between samples. A level backlog merely goes up and
+    /// down.
     fn falls_steadily(&self) -> bool {
         let records = || self.samples.iter().map(|sample| sample.records).chain([self.records]);
         let steps = records().zip(records().skip(1));

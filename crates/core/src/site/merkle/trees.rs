@@ -66,7 +66,7 @@ struct Count {
     range: Range,
     /// The durable hashes of records written while the page is being read.
     touched: Option<BTreeMap<RecordKey, u128>>,
-    /// A damaged record in what was counted already was replaced.
+    /// The count is wrong and must be repeated, for example because a damaged record in the counted range was replaced.
     is_corrupt: bool,
     /// Records read so far.
     records: usize,
@@ -169,7 +169,8 @@ impl Trees {
         self.groups.get(&bucket).copied()
     }
 
-    /// The same, or the group of a dropped bucket whose records are still in outdated trees.
+    /// The group of a bucket whose records are compared, or of a dropped bucket whose records are still in outdated
+    /// trees.
     fn group_in_trees(&self, bucket: BucketId) -> Option<TreeSet> {
         self.group(bucket).or_else(|| self.outdated.group(bucket))
     }
@@ -228,7 +229,8 @@ impl Trees {
         Some(self.delta_in(group, key, old.map(hash), hash(new)))
     }
 
-    /// The same for a record that cleanup removes unread. Only those of a dropped bucket leave a tree that is needed.
+    /// What a commit changes if cleanup removes a record unread. That matters only for a dropped bucket, whose trees
+    /// other buckets still need.
     #[must_use]
     pub(crate) fn delta_of_cleanup(&self, key: &RecordKey, hash: u128) -> Option<Delta> {
         let group = self.outdated.group(key.bucket())?;
