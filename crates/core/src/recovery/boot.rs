@@ -123,9 +123,9 @@ impl Boots {
     /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are
     /// done.
     pub(crate) fn advance(&self, site: &mut Site) {
-        let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
-        let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
-        for peer in strangers {
+        let needs_greeting = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
+        let peers: Vec<NodeId> = site.peers.connected().filter(needs_greeting).collect();
+        for peer in peers {
             self.say(peer, site);
         }
     }

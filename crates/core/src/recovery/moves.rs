@@ -183,14 +183,14 @@ mod tests {
         let (placement, partition) = (cluster::PlacementId(1), crate::base::id::PartitionId(0));
         let [a, b] = [1, 2].map(|epoch| (cluster::PartId { placement, partition }, epoch, Step::Switch));
         let mut moves = Moves::default();
-        let looks = [
+        let checks = [
             (&[a][..], 0),
             (&[a, b], 100),
             (&[b], 200),
             (&[b], 300),
             (&[b], 200 + LOST_MS),
         ];
-        let proposed = looks.map(|(steps, ms)| moves.proposes(steps, Time(0).plus_ms(ms)));
+        let proposed = checks.map(|(steps, ms)| moves.proposes(steps, Time(0).plus_ms(ms)));
         assert_eq!(proposed, [true, false, true, false, true]);
     }
 

@@ -51,7 +51,7 @@ struct Pulling {
     from: NodeId,
     range: Range,
     /// Set while this node still reads its own page.
-    looking: Option<Token>,
+    local_read: Option<Token>,
     op: OpId,
     deadline: Time,
     /// The rate that sizes the page at both nodes.
@@ -217,11 +217,11 @@ impl Rebuild {
             && let Some((aim, place, from, range)) = self.choose(site)
         {
             let empty = self.empty.remove(&place).filter(|empty| empty.start == range.start);
-            let look = || site.ask_store(first_page(range.clone(), bytes_per_second, site).into());
+            let read_locally = || site.ask_store(first_page(range.clone(), bytes_per_second, site).into());
             let pulling = Pulling {
                 aim,
                 from,
-                looking: empty.is_none().then(look),
+                local_read: empty.is_none().then(read_locally),
                 bytes_per_second,
                 is_empty: empty.is_some(),
                 range: empty.unwrap_or(range),
@@ -236,7 +236,7 @@ impl Rebuild {
                     self.ceiling.begin(now)
                 },
             };
-            if pulling.looking.is_none() {
+            if pulling.local_read.is_none() {
                 pulling.ask(place, Vec::new(), site);
             }
             self.pulling.insert(place, pulling);
@@ -264,7 +264,7 @@ impl Rebuild {
 
     /// The local page is read: asks the other replica. Returns the reply if it is not for a rebuild.
     pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
-        let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
+        let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.local_read == Some(token)) else {
             return Some(reply);
         };
         pulling.is_empty = matches!(&reply, StoreReply::Page(page) if page.hashes.is_empty());
@@ -274,7 +274,7 @@ impl Rebuild {
         } else {
             ScanPage::default()
         };
-        pulling.looking = None;
+        pulling.local_read = None;
         pulling.own_records = own.hashes.len();
         pulling.own_bytes = own.hashed_weight;
         pulling.range.end = own.next.or(pulling.range.end.take());
@@ -293,9 +293,9 @@ impl Rebuild {
         };
         let (aim, range, deadline) = (pulling.aim, &pulling.range, pulling.deadline);
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
-        let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
+        let has_advanced = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold records that all replicas have collected since.
-        if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
+        if reply.failed || deadline <= site.now.time || !is_of_place || !has_advanced {
             if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
                 sources.on_failed(from);
             }
