@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 /// Bounds what a node keeps when buckets come and go for years.
 const NAMES_MAX: usize = 10_000;
 
-/// It is safe to resume from any earlier state of this.
+/// The names that one node has seen. Resuming from an older copy is safe: it only knows less.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BucketHistory {
     /// No bucket up to this id was missed.
@@ -37,7 +37,7 @@ pub enum NameUse {
 }
 
 impl BucketHistory {
-    /// Begins with the buckets of this moment, as if none had been dropped.
+    /// A history that begins with the current buckets, as if none had been dropped.
     #[must_use]
     pub fn from_now(cluster: &Cluster) -> Self {
         Self {
@@ -81,7 +81,8 @@ impl BucketHistory {
         has_news
     }
 
-    /// Only with [`NameUse::Never`] may a listed bucket be created, by a command that is made on this very cluster.
+    /// What has become of a name. A bucket that the configuration lists may be created only with [`NameUse::Never`],
+    /// and only by a command that is made from this same cluster state.
     #[must_use]
     pub fn use_of(&self, name: &str, cluster: &Cluster) -> NameUse {
         if cluster.bucket_named(name).is_some() {

@@ -23,10 +23,10 @@ pub enum Flaw {
     /// A member of an older release would refuse the name.
     #[error("the buckets db.2 to db.15 can be used once all nodes are upgraded")]
     NotUpgraded,
-    /// The same for the pool.
+    /// A member of an older release would refuse the bucket of DynamoDB's tables.
     #[error("DynamoDB's tables can be used once all nodes are upgraded")]
     PoolNotUpgraded,
-    /// The pool was to be dropped, mapped to a Redis database, or given other settings.
+    /// The bucket of DynamoDB's tables was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
         "the bucket '{POOL}' holds all of DynamoDB's tables, and only its copies and groups can be changed; use \
          DynamoDB's operations to delete a table or to let its items expire"
@@ -89,7 +89,7 @@ pub enum Flaw {
     /// A bucket was to get or lose its `groups`.
     #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
     WholeOrSplit,
-    /// The pool was to be split while it is being copied.
+    /// The bucket of DynamoDB's tables was to be split while a backup copies it.
     #[error("the tables can't get 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
     PoolInBackup,
     /// A setting under which the bucket's records were written.
@@ -226,7 +226,7 @@ impl Cluster {
         self.placements.get(placement).map(|placement| &placement.wanted)
     }
 
-    /// How many of those replicas the members that stay can hold.
+    /// How many of a bucket's desired replicas the members that stay can hold.
     #[must_use]
     pub fn copies_possible(&self, id: BucketId) -> u8 {
         self.wanted_by(id).map_or(0, |wanted| wanted.placed(&self.holders()))
@@ -257,7 +257,7 @@ impl Cluster {
         }
     }
 
-    /// The command that changes only its replication; `None` if there is no such bucket.
+    /// The command that changes only a bucket's replication; `None` if there is no such bucket.
     #[must_use]
     pub fn to_resize(&self, id: BucketId, wanted: Wanted) -> Option<Command> {
         let (bucket, _) = self.buckets.get(&id)?;
@@ -339,7 +339,7 @@ impl Cluster {
             Some(id) => id,
             None => self.place(index, wanted, replicas)?,
         };
-        // Never one that was dropped: somebody may still hold its records.
+        // The id of a dropped bucket is never reused: some node may still hold its records.
         let reserved = (!bucket.is_hidden).then(|| self.take_reserved_id(&bucket.name));
         bucket.id = reserved.flatten().unwrap_or_else(|| {
             self.last_bucket += 1;
@@ -366,7 +366,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Gives the hidden bucket of this one's name that name, and this one's limits.
+    /// Publishes the hidden bucket that has the name of `limits`, and gives it those limits.
     pub(super) fn publish(&mut self, limits: &Bucket, replaces: bool) -> Result<(), Refusal> {
         let id = self.hidden(&limits.name).ok_or(Refusal::Unknown)?.id;
         match self.bucket_named(&limits.name).map(|old| old.id) {
@@ -437,7 +437,8 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Others may share the bucket's placement, so it gets one of its own, with the same replicas.
+    /// Changes a bucket's replication. Other buckets may share its placement, so it gets one of its own, which starts
+    /// with the same replicas.
     fn resize(&mut self, old: Placement, wanted: Wanted) -> Result<PlacementId, Refusal> {
         let is_short = wanted.copies() > old.wanted.copies() && wanted.placed(&self.holders()) < wanted.copies();
         if is_short || !self.has_nodes_for(&wanted) {

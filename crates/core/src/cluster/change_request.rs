@@ -53,15 +53,15 @@ pub enum Objection {
     NoMember(String),
     /// The request names this member twice.
     NamedTwice(String),
-    /// It is to be removed, but it answers, and could hand over its replicas.
+    /// This node is to be removed, but it answers, and could hand over its replicas.
     Running(String),
-    /// It is to leave or to succeed another, but it does not answer.
+    /// This node is to leave or to succeed another, but it does not answer.
     Away(String),
-    /// It is to be removed or replaced, and neither answers nor is known to be dead.
+    /// This node is to be removed or replaced, and neither answers nor is known to be dead.
     InDoubt(String),
     /// There would be no plan.
     Obstacle(Obstacle),
-    /// The group would refuse it.
+    /// The cluster group would refuse the command.
     Refused(Refusal),
 }
 
@@ -111,7 +111,8 @@ impl ChangeRequest {
                 .change_request(expected, &capacities, &removed, awaited)
                 .map(|_| after)
         };
-        // Earlier change requests go on waiting for their nodes, unless this one is only about that.
+        // Nodes that earlier change requests await are still awaited, unless this request itself says how many to
+        // expect, or names no node.
         let is_about_waiting = self.expect_nodes > 0 || self.names_nobody();
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
         let to_come = cluster.nodes_to_come(pending, &vacant);
@@ -248,8 +249,8 @@ impl Cluster {
         }
     }
 
-    /// Made-up members for so many nodes that are awaited already, and for the successors of these. Each is like one
-    /// that goes.
+    /// Made-up members for the `pending` nodes that are awaited already, and for the successors of the `vacant` ones.
+    /// Each is modelled on a member that goes.
     fn nodes_to_come(&self, pending: u32, vacant: &[NodeId]) -> Vec<Member> {
         let going = self.members.values().filter(|member| !member.may_hold());
         let earlier = going

@@ -21,7 +21,7 @@ pub enum Command {
         /// The epoch on which this was decided.
         expected: u64,
         id: NodeId,
-        /// All that is known of it. A node that describes itself leaves its capacity as the cluster knows it.
+        /// The member's whole description. A node that describes itself leaves its capacity as the cluster knows it.
         member: Member,
     },
     /// A member is gone for good, and so is its disk.
@@ -49,14 +49,14 @@ pub enum Command {
         /// Its replication from now on.
         wanted: Wanted,
     },
-    /// Redis clients reach other buckets by these numbers.
+    /// Maps Redis database numbers to other buckets.
     SetDatabases {
         /// The epoch on which this was decided.
         expected: u64,
         /// The databases that change.
         databases: Databases,
     },
-    /// Consistent buckets publish other keyspace notifications.
+    /// Changes which keyspace notifications consistent buckets publish.
     SetEvents {
         /// The epoch on which this was decided.
         expected: u64,
@@ -121,7 +121,7 @@ pub enum Command {
     },
     /// A change of users or authorities.
     Access {
-        /// Their revision on which this was decided.
+        /// The revision of the users and authorities on which this was decided.
         expected: u64,
         change: access::Change,
     },
@@ -147,7 +147,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Changes nothing, and is refused if what is wanted is not what it was at this epoch. Every release judges it so.
+    /// A command that changes nothing, and is refused if the desired state has changed since this epoch. Every release
+    /// judges it so.
     #[must_use]
     pub(crate) fn confirming(expected: u64) -> Self {
         let databases = Databases::new();
@@ -181,7 +182,7 @@ pub enum Step {
     /// The replicas that stay or come have caught up: reads ask them alone. Without a change: the replicas take the
     /// order of the goal.
     Switch,
-    /// The replica that goes knows it: nothing asks it any more.
+    /// The replica that goes has learned of the switch, and no request asks it any more.
     Finish,
     /// A node that was a replica, or was to be one, holds nothing of the partition any more.
     Clear(NodeId),
@@ -199,13 +200,13 @@ pub enum Answer {
 /// Why nothing has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
-    /// It was decided on a state that has changed: look again.
+    /// The command was decided on a state that has changed since. Decide again on the current one.
     #[error("the cluster has changed since this was planned")]
     Stale,
     /// The partition is at another step.
     #[error("this is not the partition's next step")]
     NotNext,
-    /// Something there still moves, or a node that is wanted has not cleaned up.
+    /// A partition still moves, or a node that is to get it has not cleaned up its old copy.
     #[error("a partition is still moving")]
     Moving,
     /// Another member or bucket has the name.
@@ -226,7 +227,7 @@ pub enum Refusal {
     /// Users or authorities can't be changed so.
     #[error(transparent)]
     Access(#[from] access::Refusal),
-    /// It names too many or too few of something, or one twice.
+    /// The command names too many or too few of something, or one thing twice.
     #[error("the command is not a sound one")]
     Unsound,
 }

@@ -3,7 +3,7 @@
 //! command can name it, and wait while the bucket is created.
 //!
 //! Database n reserves the id `RESERVED_IDS` + n. Creating its bucket gives it a mapping, and mappings are never
-//! removed. So that id serves one bucket at most. The pool (`pool.rs`) begins unused too.
+//! removed. So that id serves one bucket at most. The bucket of DynamoDB's tables (`pool.rs`) begins unused too.
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -20,7 +20,7 @@ impl Cluster {
         of_databases.chain(self.unused_pool())
     }
 
-    /// The one of them with this name.
+    /// The unused bucket with this name.
     #[must_use]
     pub fn unused_named(&self, name: &str) -> Option<Bucket> {
         match name {
@@ -29,7 +29,7 @@ impl Cluster {
         }
     }
 
-    /// The placement that they will share: that of database 1, else that of any bucket.
+    /// The placement that unused buckets will share: that of database 1, else that of any bucket.
     #[must_use]
     pub(crate) fn placement_of_unused(&self) -> Option<PlacementId> {
         let name = self.databases.get(&1).map_or("strong", |name| name);
@@ -37,7 +37,7 @@ impl Cluster {
         model.or(self.buckets().next()).map(|(_, placement)| *placement)
     }
 
-    /// The replication that they will have.
+    /// The replication that unused buckets will have.
     #[must_use]
     pub fn wanted_by_unused(&self) -> Wanted {
         let placement = self.placement_of_unused().and_then(|id| self.placements.get(&id));

@@ -14,9 +14,10 @@ const RESCUE_STEP: u64 = 1 << 44;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupDescriptor {
-    /// The metadata log entry that created it. Members of different eras ignore one another.
+    /// The index of the metadata log entry that founded the group. Members of different eras ignore one another.
     pub era: u64,
-    /// How many rescues its bucket had then. Those of the cluster group before the bucket's first use count too.
+    /// How many rescues the bucket had had at this founding. Those of the cluster group before the bucket's first use
+    /// count too.
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
@@ -42,7 +43,7 @@ impl Cluster {
         self.descriptors.get(&group)
     }
 
-    /// The groups that have one.
+    /// The groups that have been founded.
     pub fn founded(&self) -> impl Iterator<Item = GroupId> {
         self.descriptors.keys().copied()
     }
@@ -99,7 +100,7 @@ impl Cluster {
         if !fits || !voters.iter().all(|member_id| is_alive(member_id.node)) {
             return Err(Refusal::Stale);
         }
-        // Steps of a move that were proposed without a look at this group are refused.
+        // The new epoch makes stale those steps of a move that were proposed without regard to this group.
         let part = self.part_mut(place)?;
         part.epoch = era;
         part.ready.clear();

@@ -11,7 +11,7 @@ pub struct GroupView {
     pub id: GroupId,
     /// In a split bucket: the slots that it has, or is to get.
     pub slots: Option<SlotRange>,
-    /// It is new, and is getting its records from another group.
+    /// The group is the child of a split, and is still getting its records.
     pub is_filling: bool,
     /// False until the bucket is used.
     pub is_founded: bool,
@@ -31,11 +31,12 @@ pub struct GroupView {
     pub proposals: u64,
     /// At the leader of a split bucket's group: the size of its keys, if that is known.
     pub bytes: Option<u64>,
-    /// The same: why it stays above `group_bytes_max`.
+    /// At the leader of a split bucket's group: why it stays above `group_bytes_max`.
     pub oversize: Option<Oversize>,
-    /// The same: after a rescue, it serves no client until all groups agree on their shared records.
+    /// At the leader of a split bucket's group: after a rescue, it serves no client until all groups agree on their
+    /// shared records.
     pub awaits_reconciling: bool,
-    /// The same: how many transactions hold or await locks.
+    /// At the leader of a split bucket's group: how many transactions hold or await locks.
     pub locks: usize,
 }
 
@@ -44,7 +45,7 @@ pub struct GroupView {
 pub enum Oversize {
     /// This slot has nearly all of its bytes.
     Slot(u16),
-    /// The bucket has a size, and one half would have more bytes than its share of that.
+    /// The bucket has a size limit, and one half would have more bytes than its share of that.
     Uneven,
     /// The cluster has as many groups as it may.
     TooManyGroups,

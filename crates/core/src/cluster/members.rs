@@ -134,7 +134,7 @@ impl Cluster {
         }
     }
 
-    /// A node asks until it hears that it is a member. Only its first request counts.
+    /// Adds a member. A node repeats its request until it hears that it is one, so only the first request counts.
     pub(super) fn join(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {
         match self.admit(&member) {
             Arrival::Known(_) => Err(Refusal::Stale),
@@ -200,7 +200,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// They go together: whether a partition keeps a replica must not depend on their order.
+    /// Marks members as removed, all in one step: whether a partition keeps a replica must not depend on their order.
     pub(super) fn mark_gone(&mut self, index: u64, ids: &[NodeId]) {
         for &id in ids {
             if !self.was_removed(id) {
@@ -209,7 +209,7 @@ impl Cluster {
             self.members.entry(id).and_modify(|member| member.is_gone = true);
         }
         self.raise_features();
-        // It only says who was removed, and that does not change below.
+        // The clone is only asked who was removed, which does not change below.
         let marked = self.clone();
         for &id in ids {
             self.change_parts(index, |part| part.forget(id, marked.is_orphan(part)));
@@ -220,7 +220,7 @@ impl Cluster {
     pub(super) fn forget_gone(&mut self, index: u64) {
         let gone = self.members().filter(|(_, member)| member.is_gone);
         for id in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            // It will never report that it has cleaned up.
+            // A removed node will never report that it has cleaned up.
             self.change_parts(index, |part| part.former.retain(|former| *former != id));
             let mut parts = self.placements.values().flat_map(|placement| &placement.parts);
             if !parts.any(|part| part.names(id)) {

@@ -96,7 +96,7 @@ pub struct Cluster {
     last_placement: u32,
     course: Course,
     descriptors: BTreeMap<GroupId, GroupDescriptor>,
-    /// `None` until it is secured.
+    /// The users and authorities; `None` until the cluster is secured.
     access: Option<Arc<Access>>,
     /// Redis's `notify-keyspace-events`, as bits.
     events: u16,

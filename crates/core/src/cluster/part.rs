@@ -24,8 +24,8 @@ pub struct Part {
     pub fallbacks: Replicas,
     /// The entry that changed this partition last. Requests name it, and replicas refuse an older one.
     pub epoch: u64,
-    /// The entry that last gave it another primary replica. An update goes on over later changes: no other node has run
-    /// any since.
+    /// The entry that last gave the partition another primary replica. An update in flight survives later changes,
+    /// since no other node has run updates since.
     pub first_since: u64,
     /// The desired replicas. Those that are not replicas yet are copying.
     pub goal: Option<Replicas>,
@@ -106,7 +106,7 @@ impl Part {
         all.chain(&change).any(|named| *named == node)
     }
 
-    /// Notes the entry, if it has changed this partition.
+    /// Makes `index` the partition's epoch, if the partition differs from `before`.
     pub(super) fn date(&mut self, before: &Self, index: u64) {
         if self == before {
             return;
@@ -127,7 +127,7 @@ impl Part {
         new
     }
 
-    /// Whether this can be the goal: what is changing already must fit.
+    /// Checks that these copies can become the goal: they must fit the change that is under way.
     pub(super) fn check(&self, copies: &Copies) -> Result<(), Refusal> {
         let Copies { replicas, fallbacks } = copies;
         let is_fitting = |change: Change| {
@@ -271,7 +271,8 @@ impl Part {
         }
     }
 
-    /// A node will never answer again.
+    /// Takes a removed node out of the goal, the change and the fallbacks. `is_orphan` says that all replicas were
+    /// removed.
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
@@ -298,7 +299,7 @@ impl Part {
             }
             return;
         }
-        // Nor may living replicas be given up for it.
+        // Living replicas must not be given up for a goal that counts on the removed node.
         let is_void = |goal: &Replicas| goal.contains(&node) && (is_new || goal.len() < self.replicas.len());
         if self.goal.as_ref().is_some_and(is_void) {
             self.call_off();

@@ -106,8 +106,8 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Members were lost. If the others are too few now, nobody leaves: there would be no plan that replaces the lost
-    /// copies.
+    /// Makes the leaving members stay if, after a loss of members, the others are too few: no plan could replace the
+    /// lost copies otherwise.
     pub(super) fn keep_needed_leavers(&mut self) {
         if self
             .placements

@@ -7,7 +7,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Copies, Part, Phase, Refusal, Step};
 
-/// A placement, never reused.
+/// The id of a placement. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PlacementId(pub u32);
 
@@ -135,7 +135,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Refused only if none of them is taken.
+    /// Takes the steps that are still current. The command is refused only if none is.
     pub(super) fn steps(&mut self, index: u64, steps: Vec<(PartId, u64, Step)>) -> Result<Answer, Refusal> {
         let results = steps
             .into_iter()

@@ -154,8 +154,8 @@ impl Cluster {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
     }
 
-    /// Partitions that have about as many slots of split buckets are shared out by themselves, and so are those with
-    /// none. Otherwise it would be chance how much of such a bucket a node gets.
+    /// Places the partitions of a placement in classes: those with about as many slots of split buckets together, and
+    /// those with none together. Otherwise it would be chance how much of a split bucket a node gets.
     fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
         let (mut classes, mut next) = (BTreeMap::<_, Vec<_>>::new(), vec![Copies::default(); before.len()]);
         for (at, slots) in self.slots_by_partition(id).into_iter().enumerate() {

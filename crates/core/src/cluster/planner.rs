@@ -34,7 +34,7 @@ const FAREWELL_MS: u64 = 1_000;
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
 
-/// A node that becomes the leader starts with a new one.
+/// The planner's timers. A node that becomes the leader starts with new ones.
 #[derive(Debug, Default)]
 pub struct Planner {
     away_since: BTreeMap<NodeId, Time>,
@@ -157,7 +157,7 @@ impl Planner {
             return None;
         }
         let mut conditions = liveness.conditions(cluster);
-        // A target keeps its goals until it is spared.
+        // A target that is away keeps its goals until `Command::Spare` calls them off.
         conditions.away.retain(|node| !targets.contains(node));
         Some(PlannerTask::Plan(Arc::clone(cluster), conditions))
     }
@@ -169,7 +169,7 @@ impl Planner {
             QUIET_MS
         };
         let is_fresh = |(newest, at): (u32, Time)| {
-            // Without its usage a plan could fill its disk.
+            // Until the new node has reported its disk usage, a plan could fill its disk.
             let is_unmeasured = !liveness.usage.is_empty() && !liveness.usage.contains_key(&NodeId(newest));
             let wait_ms = if is_unmeasured { SILENT_MS_MAX } else { quiet_ms };
             cluster.is_joining(NodeId(newest)) && now < at.plus_ms(wait_ms)

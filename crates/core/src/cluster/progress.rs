@@ -21,15 +21,16 @@ pub struct CopyCounts {
 /// What a partition needs of a node that can't do it now.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Duty {
-    /// It is a source, and is unreachable.
+    /// The node is a source, and is unreachable.
     Give,
-    /// It is a target, and is unreachable.
+    /// The node is a target, and is unreachable.
     Take,
-    /// It is a target, and its disk is full.
+    /// The node is a target, and its disk is full.
     FreeSpace,
-    /// It stays a replica, and is away. A change needs those that stay unless one living node hands over to another.
+    /// The node stays a replica, and is unreachable. A change needs those that stay unless one living node hands over
+    /// to another.
     Stay,
-    /// It is to clean up, and is unreachable.
+    /// The node is to clean up, and is unreachable.
     Clear,
 }
 

@@ -10,7 +10,7 @@ use crate::cluster::{Answer, Cluster, Refusal};
 
 /// The low bits of an entry's number count within its era.
 const ERA_SHIFT: u32 = 32;
-/// Entries that are lost may have given out ids. So many are skipped.
+/// A rescue skips this many ids of nodes and of buckets, since lost entries may have given some out.
 const IDS_SKIPPED: u32 = 1_000;
 
 /// Why there is no rescue.
@@ -69,8 +69,8 @@ impl Cluster {
         group.0 <= u64::from(self.last_bucket) && self.slot_group(group).is_none()
     }
 
-    /// 0 if the cluster group was never rescued. Each rescue raises it, since each skips ids of nodes. It is an upper
-    /// bound, for reconciling skips ids too.
+    /// An upper bound on the number of rescues of the cluster group; 0 if there was none. It is derived from the
+    /// skipped ids of nodes, which reconciling adds to as well.
     pub(super) fn rescues_max(&self) -> u16 {
         if era_of(self.epoch) == 0 {
             return 0;

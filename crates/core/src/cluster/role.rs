@@ -5,7 +5,7 @@ use crate::cluster::{Part, Stage};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Role {
-    /// It is to be a replica, and takes no part in anything yet.
+    /// The node is to become a replica. It copies the data, and takes no part in requests yet.
     Target,
     /// It takes writes like a replica, and reads don't ask it yet.
     Joining,

@@ -70,7 +70,7 @@ impl Routing {
         self.is_of_now(planned, |ring| ring.epoch_of(place))
     }
 
-    /// The same for a read.
+    /// Like `is_in_time`, for the partitions that a read asks for.
     #[must_use]
     pub(crate) fn is_question_in_time(&self, planned: Epoch, want: &ReadWant) -> bool {
         self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
@@ -203,8 +203,8 @@ impl Routing {
         self.ring.epoch_of(place).unwrap_or_default()
     }
 
-    /// The same for what a read asks for. For a range it is the sum, which grows with each change of any of its
-    /// partitions.
+    /// The epoch of the partitions that a read asks for. For a range it is the sum, which grows with each change of any
+    /// of its partitions.
     #[must_use]
     pub(crate) fn epoch_of(&self, want: &ReadWant) -> Epoch {
         self.epoch_of_in(&self.ring, want).unwrap_or_default()
@@ -258,7 +258,7 @@ impl Routing {
         self.ring.preference_list(place).fallbacks
     }
 
-    /// True if this node is one of those.
+    /// True if this node is one of the partition's fallbacks.
     #[must_use]
     pub(crate) fn is_fallback(&self, place: Place) -> bool {
         self.fallbacks(place).contains(&self.own)

@@ -18,7 +18,7 @@ use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, Command, Part, PlacementId, Refusal};
 use crate::model::bucket::Bucket;
 
-/// So many groups of a bucket are split at a time.
+/// At most this many groups of a bucket are split at a time.
 const SPLITS_MAX: usize = 4;
 
 /// A group of a split bucket.
@@ -26,7 +26,7 @@ const SPLITS_MAX: usize = 4;
 pub struct SlotGroup {
     pub bucket: BucketId,
     pub slots: SlotRange,
-    /// Of the bucket's placement. Its replicas are the voters.
+    /// The partition of the bucket's placement whose replicas are the group's voters.
     pub partition: PartitionId,
     /// False while its split is under way. Its slots are its parent's too until then.
     pub is_serving: bool,
@@ -44,7 +44,7 @@ impl Cluster {
         self.slot_groups.iter().map(|(id, group)| (*id, group))
     }
 
-    /// Those of one bucket; none if it is whole.
+    /// The groups of one split bucket; none if the bucket is whole.
     pub fn groups_of(&self, bucket: BucketId) -> impl Iterator<Item = (GroupId, &SlotGroup)> {
         self.slot_groups().filter(move |(_, group)| group.bucket == bucket)
     }
@@ -138,7 +138,7 @@ impl Cluster {
 
     pub(super) fn order_split(&mut self, index: u64, group: GroupId, first: u16) -> Result<Answer, Refusal> {
         let bucket = self.slot_group(group).and_then(|group| self.buckets.get(&group.bucket));
-        // A restore fills the groups that there are.
+        // A hidden bucket is not split by size, since its restore fills the groups that exist.
         bucket.filter(|(bucket, _)| !bucket.is_hidden).ok_or(Refusal::Unknown)?;
         self.add_child(group, first)?;
         self.epoch = index;
@@ -218,7 +218,8 @@ impl Cluster {
         counts
     }
 
-    /// For the child that is to get the slots of `parent` from `first` on, and no replica on the `avoided` nodes.
+    /// The best partition for the child that is to get the slots of `parent` from `first` on. It has no replica on the
+    /// `avoided` nodes.
     fn emptiest_partition(
         &self,
         bucket: BucketId,
@@ -258,7 +259,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// For a snapshot: the serving groups of each split bucket share out its slots.
+    /// Validates a snapshot: the serving groups of each split bucket must cover all its slots, without overlap.
     pub(super) fn are_maps_valid(&self) -> bool {
         let is_valid = |(id, group): (GroupId, &SlotGroup)| {
             let is_split = self

@@ -7,7 +7,8 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Cluster, Member};
 
-/// With so many members there are so many voters. An even number would bear no more losses than the odd one below it.
+/// The number of voters for a cluster with this many members. An even number would survive no more losses than the odd
+/// one below it.
 #[must_use]
 pub fn voters_wanted(members: usize) -> usize {
     match members {
@@ -18,8 +19,8 @@ pub fn voters_wanted(members: usize) -> usize {
 }
 
 impl Cluster {
-    /// Who is to vote, if these do now. A voter that is away for long is replaced if there is somebody else. A node
-    /// that is only down keeps its vote, but is the first to lose it when there are to be fewer.
+    /// The desired voters, given the current ones in `now`. A voter that is away for long is replaced if there is
+    /// somebody else. A node that is only down keeps its vote, but is the first to lose it when there are to be fewer.
     #[must_use]
     pub fn voters(
         &self,

@@ -30,7 +30,7 @@ pub(crate) struct Boots {
     settled: bool,
     /// That write waits until this node knows what was collected since the state that its disk holds.
     learning: bool,
-    /// It keeps asking for GC generations, although it holds nothing that could be older.
+    /// This node keeps asking for GC generations, although it holds nothing that could be older.
     asks_generations: bool,
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
@@ -210,7 +210,7 @@ impl Boots {
         true
     }
 
-    /// What a peer remembers of this node.
+    /// Handles a peer's reply to this node's greeting, which says what the peer remembers of this node.
     pub(crate) fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
         if reply.nonce != self.nonce() {
             return DiskFinding::Healthy;
@@ -271,7 +271,7 @@ impl Boots {
         self.asks_generations = asks;
     }
 
-    /// Before it may settle, this node must know what was collected: it asks.
+    /// Asks the peers what tombstone GC has collected. This node must know that before it may settle.
     pub(crate) fn learn(&mut self, site: &mut Site) {
         self.learning = true;
         let connected: Vec<NodeId> = site.peers.connected().collect();

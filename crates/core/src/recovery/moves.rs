@@ -91,13 +91,14 @@ pub(crate) struct Moves {
     /// Places whose replica state is not durable yet. No step rests on them until it is.
     saving: BTreeMap<Place, Token>,
     asked: BTreeMap<Token, Place>,
-    /// The newest ring that was known when each peer last greeted. What a peer said until then may be of another disk.
+    /// The newest ring that was known when each peer last sent its boot greeting. What a peer reported until then may
+    /// have been true of another disk.
     pub greeted_in: BTreeMap<NodeId, u64>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
     /// Steps never wait for the proposal interval.
     pub skips_batching: bool,
-    /// Partitions move, and no other node has a first copy before it.
+    /// The rebalancing nears its end: partitions move, but no other node still has to make a first copy.
     pub is_ending: bool,
     /// The requests that this node had taken part in at the last housekeeping.
     requests: u64,
@@ -141,7 +142,8 @@ impl Moves {
         self.proposed.is_some()
     }
 
-    /// A step may be ready. `is_working`: this node pulls or cleans up, and so will have further steps.
+    /// Schedules a check for steps that are ready. `is_working` says that this node pulls or cleans up, and so will
+    /// have further steps.
     pub(crate) fn check_soon(&mut self, is_working: bool, site: &Site) {
         let ms = if self.batches_proposals() {
             let are_more_coming = is_working || !self.is_ending;

@@ -120,7 +120,8 @@ impl Scrub {
 
     /// Sets when the pass goes on, or the next one begins.
     fn plan(&mut self, site: &Site) {
-        // A pass may have begun in what is now the future. A node that restarts often would never wait that out.
+        // After the clock was set back, a pass may have begun in what is now the future. A node that restarts often
+        // would never wait that out.
         let since_begun = site.now.wall.0.abs_diff(self.memory.begun.0);
         let wait_ms = match self.memory.position {
             Some(_) => 0,

@@ -1,5 +1,6 @@
-//! What the network can bear. A link that is slower than the disks delays neither the node's thread nor its syncs, but
-//! pages queue in it, ahead of the clients' messages. That shows in the time that pages take.
+//! Estimates the rate of transfers that the network can bear. A link that is slower than the disks delays neither the
+//! node's thread nor its syncs, but pages queue in it, ahead of the clients' messages. That shows in the time that
+//! pages take.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +40,7 @@ impl Default for Link {
 }
 
 impl Link {
-    /// `is_felt`: a client may wait behind the pages.
+    /// Adjusts the rate after a page has arrived. `is_felt` says that a client may wait behind the pages.
     pub(super) fn on_page(&mut self, trip: Trip, is_felt: bool) {
         let quickest_us = self.quickest_us.entry(trip.from).or_insert(trip.took_us);
         *quickest_us = trip.took_us.min(*quickest_us);

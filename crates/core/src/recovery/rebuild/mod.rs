@@ -37,7 +37,7 @@ const PULL_TIMEOUT_MS: u64 = 5_000;
 const AGAIN_MS: u64 = 5_000;
 /// How long a replica that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
 const REFUSED_MS: u64 = 100;
-/// How soon to look whether pages have become durable, in milliseconds.
+/// How soon to check whether pages have become durable, in milliseconds.
 const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
@@ -59,9 +59,9 @@ struct Pulling {
     /// The records that this node has there, and their weight.
     own_records: usize,
     own_bytes: u64,
-    /// A look has shown that it has none.
+    /// The local read has shown that this node has no record in the range.
     is_empty: bool,
-    /// What it was charged in advance against the share and against the ceiling, in microseconds.
+    /// What the page was charged in advance against the share and against the ceiling, in microseconds.
     share_us: u64,
     ceiling_us: u64,
 }
@@ -92,8 +92,8 @@ struct Begun {
 pub struct Rebuild {
     left: BTreeMap<(Aim, Place), Sources>,
     pulling: BTreeMap<Place, Pulling>,
-    /// What is left of a range in which this node has found no record. A look there for each page would pass the same
-    /// tombstones again. A record that has come since is merely sent once more.
+    /// What is left of a range in which this node has found no record. Reading it again for each page would scan the
+    /// same tombstones each time. A record that has come since is merely sent once more.
     empty: BTreeMap<Place, Range>,
     /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
@@ -138,7 +138,7 @@ impl Rebuild {
         false
     }
 
-    /// Plans it once more, after a rest: some of what came could not be merged.
+    /// Plans to pull a place again, after a pause, because some of what came could not be merged.
     pub(crate) fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
         self.begin(place, aim, site);
         self.rest(aim, place, None, site);

@@ -184,7 +184,7 @@ impl Sources {
         gone.for_each(|source| *source = Source::new(node));
     }
 
-    /// The replicas without which it can't end, and what they lack.
+    /// The replicas without which the rebuild can't end, and what they lack.
     pub(crate) fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lack = |source: &Source| {
             if !site.peers.is_up(source.node) {
