@@ -341,7 +341,7 @@ impl Service {
             may_wait: queued.as_ref().is_some_and(|queued| now < queued.wait_ends),
             asker: queued.as_ref().map(QueuedCall::asker).unwrap_or_default(),
             majority_has_room: !self.disk_shortage.has_lasted(now),
-            ..context(raft_log, site)?
+            ..job_context(raft_log, site)?
         };
         let is_of_coordinator = queued
             .as_ref()
