@@ -18,7 +18,7 @@ use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, Command, Part, PlacementId, Refusal};
 use crate::model::bucket::Bucket;
 
-/// So many groups of a bucket are split at a time.
+/// At most this many groups of a bucket are split at a time.
 const SPLITS_MAX: usize = 4;
 
 /// A group of a split bucket.
@@ -26,7 +26,7 @@ const SPLITS_MAX: usize = 4;
 pub struct SlotGroup {
     pub bucket: BucketId,
     pub slots: SlotRange,
-    /// Of the bucket's placement. Its replicas are the voters.
+    /// The partition of the bucket's placement whose replicas are the group's voters.
     pub partition: PartitionId,
     /// False while its split is under way. Its slots are its parent's too until then.
     pub is_serving: bool,
@@ -44,7 +44,7 @@ impl Cluster {
         self.slot_groups.iter().map(|(id, group)| (*id, group))
     }
 
-    /// Those of one bucket; none if it is whole.
+    /// The groups of one split bucket; none if the bucket is whole.
     pub fn groups_of(&self, bucket: BucketId) -> impl Iterator<Item = (GroupId, &SlotGroup)> {
         self.slot_groups().filter(move |(_, group)| group.bucket == bucket)
     }
@@ -138,7 +138,7 @@ impl Cluster {
 
     pub(super) fn order_split(&mut self, index: u64, group: GroupId, first: u16) -> Result<Answer, Refusal> {
         let bucket = self.slot_group(group).and_then(|group| self.buckets.get(&group.bucket));
-        // A restore fills the groups that there are.
+        // A hidden bucket is not split by size, since its restore fills the groups that exist.
         bucket.filter(|(bucket, _)| !bucket.is_hidden).ok_or(Refusal::Unknown)?;
         self.add_child(group, first)?;
         self.epoch = index;
@@ -218,7 +218,8 @@ impl Cluster {
         counts
     }
 
-    /// For the child that is to get the slots of `parent` from `first` on, and no replica on the `avoided` nodes.
+    /// The best partition for the child that is to get the slots of `parent` from `first` on. It has no replica on the
+    /// `avoided` nodes.
     fn emptiest_partition(
         &self,
         bucket: BucketId,
@@ -258,9 +259,9 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// For a snapshot: the serving groups of each split bucket share out its slots.
-    pub(super) fn are_maps_sound(&self) -> bool {
-        let is_sound = |(id, group): (GroupId, &SlotGroup)| {
+    /// Validates a snapshot: the serving groups of each split bucket must cover all its slots, without overlap.
+    pub(super) fn are_maps_valid(&self) -> bool {
+        let is_valid = |(id, group): (GroupId, &SlotGroup)| {
             let is_split = self
                 .buckets
                 .get(&group.bucket)
@@ -275,7 +276,7 @@ impl Cluster {
                 == Some(SLOTS)
         };
         let mut split = self.buckets().filter(|(bucket, _)| bucket.groups > 0);
-        self.slot_groups().all(is_sound) && split.all(|(bucket, _)| is_shared_out(bucket))
+        self.slot_groups().all(is_valid) && split.all(|(bucket, _)| is_shared_out(bucket))
     }
 }
 
@@ -284,7 +285,7 @@ mod tests {
     use super::*;
     use crate::base::time::Time;
     use crate::cluster::ring::Wanted;
-    use crate::cluster::{Chore, Conditions, Flaw, Member, Plan, Planner, Survey};
+    use crate::cluster::{Conditions, Flaw, LivenessView, Member, Planner, PlannerTask, RingPlan};
     use crate::raft::MemberId;
 
     fn created(nodes: usize, features: u64, groups: u16) -> Result<(Cluster, BucketId), Refusal> {
@@ -309,7 +310,7 @@ mod tests {
     fn a_bucket_grows_to_equal_groups_that_are_spread_evenly() {
         let (mut cluster, bucket) = created(6, features::ALL, 32).unwrap();
         while let Some((_, child, _)) = { cluster.splits().last() } {
-            assert!(cluster.splits().count() <= SPLITS_MAX && cluster.are_maps_sound());
+            assert!(cluster.splits().count() <= SPLITS_MAX && cluster.are_maps_valid());
             assert_eq!(Cluster::from_bytes(&cluster.to_bytes()).as_ref(), Some(&cluster));
             apply(&mut cluster, Command::SplitDone(child)).unwrap();
             assert_eq!(apply(&mut cluster, Command::SplitDone(child)), Err(Refusal::Stale));
@@ -342,7 +343,7 @@ mod tests {
                 };
                 apply(&mut cluster, Command::Join(NodeId(number), member)).unwrap();
             }
-            let goals = BTreeMap::from_iter(Plan::new(&cluster, &Conditions::default()).unwrap().goals);
+            let goals = BTreeMap::from_iter(RingPlan::new(&cluster, &Conditions::default()).unwrap().goals);
             let mut held = BTreeMap::<NodeId, u16>::new();
             for (id, group) in cluster.groups_of(bucket) {
                 let place = cluster.place_of_group(id).unwrap();
@@ -411,14 +412,14 @@ mod tests {
     /// What a planner proposes once these nodes have been away for so long.
     fn planned(cluster: &Cluster, away: &[NodeId], ms: u64) -> Option<Command> {
         let (mut planner, cluster) = (Planner::default(), std::sync::Arc::new(cluster.clone()));
-        let survey = Survey {
+        let liveness = LivenessView {
             away: away.iter().copied().collect(),
-            ..Survey::default()
+            ..LivenessView::default()
         };
-        assert!(planner.look(Time(0), &cluster, &survey).is_none());
+        assert!(planner.look(Time(0), &cluster, &liveness).is_none());
         planner
-            .look(Time(0).plus_ms(ms), &cluster, &survey)
-            .and_then(Chore::work)
+            .look(Time(0).plus_ms(ms), &cluster, &liveness)
+            .and_then(PlannerTask::work)
     }
 
     #[test]

@@ -22,21 +22,27 @@ use crate::site::Site;
 use crate::site::local::Origin;
 
 /// An unanswered call is resent after this many milliseconds, since a message may be lost.
-const AGAIN_MS: u64 = 500;
-/// Each this many bytes of a job add that delay once more: a large job takes time to travel and to run.
-const AGAIN_BYTES: usize = 4 << 20;
+const RETRY_MS: u64 = 500;
+/// The retry delay grows by [`RETRY_MS`] for each this many bytes of a job: a large job takes time to travel and to
+/// run.
+const RETRY_BYTES: usize = 4 << 20;
 /// The delay grows with each retry, up to this.
-const AGAIN_MS_MAX: u64 = 2_000;
-/// A node that is silent for this long therefore has no pending call.
-pub(crate) const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
+const RETRY_MS_MAX: u64 = 2_000;
+/// A node with a pending call resends it within this many milliseconds, so a longer silence means that it has none.
+pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a
 /// waiter whose node has forgotten it.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
-/// A leader: its era, its term and its node. The greater one is the later one.
-pub(crate) type Leader = (u64, u64, NodeId);
+/// A leader of a group. Later leaders compare greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Leader {
+    pub era: u64,
+    pub term: u64,
+    pub node: NodeId,
+}
 
-/// A job that somebody wants run. In a split bucket it may take several calls.
+/// A request to run a job. In a split bucket it may take several calls.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub origin: Origin,
@@ -44,9 +50,9 @@ pub(crate) struct Request {
     pub job: Job,
     pub needs: Needs,
     pub since: Time,
-    /// The client waits for an element until then.
+    /// A blocking command may wait for an element until then. It equals `since` for other commands.
     pub waits_until: Time,
-    /// The answer may take this many milliseconds longer.
+    /// The request times out this many milliseconds after `waits_until`.
     pub timeout_ms: u64,
     pub is_stale: bool,
 }
@@ -55,13 +61,13 @@ pub(crate) struct Request {
 struct Pending {
     request: Request,
     number: u64,
-    /// This call waits until then.
+    /// The job may block at the leader until then. If the client waits longer, a new call follows.
     wait_ends: Time,
     attempts: u64,
-    /// The client waits no longer, and `job` is empty.
+    /// The client has stopped waiting, and the job was replaced by an empty one ([`Calls::abandon`]).
     is_given_up: bool,
-    /// When it is sent again; `None` if it is to be sent now.
-    again_at: Option<Time>,
+    /// When the call is resent; `None` if it is to be sent now.
+    retry_at: Option<Time>,
     route: Route,
 }
 
@@ -69,15 +75,15 @@ struct Pending {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Route {
     Leader,
-    /// A stale read that this node could not run so far.
+    /// A stale read that goes to the leader, but returns to this node once its member can serve it.
     Anyone,
-    /// A stale read that this node runs. It is not sent.
+    /// A stale read that this node's member runs. It is not sent to the leader.
     Local,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    /// Drawn anew at each boot.
+    /// Identifies this node's sessions at the leader. It is random, and differs with each boot.
     caller: u64,
     last_number: u64,
     lanes: Vec<Option<Pending>>,
@@ -86,13 +92,13 @@ pub(crate) struct Calls {
     blocking: BTreeMap<RequestId, u32>,
     /// Blocking requests that have ended, until they are removed from the index of all groups.
     pub unblocked: Vec<RequestId>,
-    /// Requests that the group has sent elsewhere, until they are routed again.
+    /// Requests that the group has redirected to other groups, until the router takes them.
     pub redirected: Vec<(Request, Redirect)>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// The stale reads that this node is to run, in order. Some may have ended.
     local: VecDeque<CallId>,
-    /// The leader to which the other calls were sent.
+    /// The leader to which calls were last sent.
     sent_to: Option<Leader>,
 }
 
@@ -108,11 +114,11 @@ impl Calls {
         self.lanes.len() - self.free.len()
     }
 
-    /// How many of its calls were made by routines, or by nobody who waits for the answer.
+    /// How many of the pending calls belong to coordinator tasks, or to nobody who awaits the answer.
     pub(crate) fn without_client(&self) -> usize {
         let origins = self.lanes.iter().flatten().map(|pending| pending.request.origin);
         origins
-            .filter(|origin| matches!(origin, Origin::Routine(..) | Origin::Nobody))
+            .filter(|origin| matches!(origin, Origin::CoordinatorTask(..) | Origin::Nobody))
             .count()
     }
 
@@ -146,7 +152,7 @@ impl Calls {
             wait_ends: now,
             attempts: 0,
             is_given_up: false,
-            again_at: None,
+            retry_at: None,
             route: if is_stale { Route::Anyone } else { Route::Leader },
         });
         self.renew(lane, now);
@@ -167,13 +173,13 @@ impl Calls {
         }
     }
 
-    /// This node can run the stale reads that wait for a leader.
+    /// Takes the stale reads that wait for the leader back to this node, whose member can serve them now.
     pub(crate) fn take_back_stale(&mut self) {
         (0..self.lanes.len() as u32).for_each(|lane| self.keep_local(lane));
     }
 
-    /// The next stale read for this node. It stays the next one until it ends or goes to the leader, so it is not lost
-    /// with the member that runs it.
+    /// The next stale read for this node's member. It stays first in the queue until it ends or goes to the leader, so
+    /// it survives if the member is replaced while running it.
     pub(crate) fn next_local(&mut self) -> Option<(CallId, &Job)> {
         loop {
             let call = *self.local.front()?;
@@ -184,12 +190,12 @@ impl Calls {
         }
     }
 
-    /// This node has failed at a stale read, and does not try it again.
+    /// Sends a stale read that has failed at this node to the leader, for good.
     pub(crate) fn send_to_leader(&mut self, call: CallId) {
         self.reroute(call, Route::Leader);
     }
 
-    /// This node can run no stale reads for now.
+    /// Sends all stale reads to the leader, because this node's member can't serve them for now.
     pub(crate) fn send_local_to_leader(&mut self) {
         while let Some(call) = self.local.pop_front() {
             self.reroute(call, Route::Anyone);
@@ -198,7 +204,7 @@ impl Calls {
 
     fn reroute(&mut self, call: CallId, route: Route) {
         if let Some(pending) = self.local_pending(call) {
-            (pending.route, pending.again_at) = (route, None);
+            (pending.route, pending.retry_at) = (route, None);
             self.unsent.push(call.lane);
         }
     }
@@ -209,34 +215,34 @@ impl Calls {
             .filter(|pending| pending.number == call.number && pending.route == Route::Local)
     }
 
-    /// Makes a new call of the job in a lane.
+    /// Starts a new call, with the next sequence number, for the request in a lane.
     fn renew(&mut self, lane: u32, now: Time) {
         let Some(pending) = &mut self.lanes[lane as usize] else {
             return;
         };
         self.last_number += 1;
-        (pending.number, pending.attempts, pending.again_at) = (self.last_number, 0, None);
+        (pending.number, pending.attempts, pending.retry_at) = (self.last_number, 0, None);
         pending.wait_ends = pending.request.waits_until.min(now.plus_ms(WAIT_MS_MAX));
         self.unsent.push(lane);
     }
 
-    /// True if `take_asks` has something to send.
-    pub(crate) fn has_asks(&self, leader: Leader) -> bool {
+    /// True if `take_unsent` has something to send.
+    pub(crate) fn has_unsent(&self, leader: Leader) -> bool {
         self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
     }
 
-    /// What is to be sent to the leader now.
-    pub(crate) fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
+    /// Passes to `send` each call that is due to be sent. After a change of leader, all pending calls are due.
+    pub(crate) fn take_unsent(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
             self.lanes
                 .iter_mut()
                 .flatten()
-                .for_each(|pending| pending.again_at = None);
+                .for_each(|pending| pending.retry_at = None);
             self.unsent = (0..self.lanes.len() as u32).collect();
         }
         for lane in self.unsent.drain(..) {
             let is_due = |pending: &&mut Pending| {
-                pending.again_at.is_none() && pending.route != Route::Local && now < pending.deadline()
+                pending.retry_at.is_none() && pending.route != Route::Local && now < pending.deadline()
             };
             let Some(pending) = self.lanes[lane as usize].as_mut().filter(is_due) else {
                 continue;
@@ -246,8 +252,8 @@ impl Calls {
                 self.last_number += 1;
                 pending.number = self.last_number;
             }
-            let steps = pending.attempts + (pending.request.job.as_bytes().len() / AGAIN_BYTES) as u64;
-            pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
+            let steps = pending.attempts + (pending.request.job.as_bytes().len() / RETRY_BYTES) as u64;
+            pending.retry_at = Some(now.plus_ms(RETRY_MS_MAX.min(RETRY_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
             send(CallRequest {
                 call: CallId { caller, lane, number },
@@ -286,22 +292,23 @@ impl Calls {
 
     /// The connection to a node broke: what was sent there may be lost.
     pub(crate) fn on_broken(&mut self, node: NodeId) {
-        self.sent_to.take_if(|leader| leader.2 == node);
+        self.sent_to.take_if(|leader| leader.node == node);
     }
 
-    /// The link to a node lags: calls that were sent there, or their answers, may still be on their way.
+    /// Postpones retries while the link to the leader's node lags: the calls or their answers may still be on their
+    /// way.
     pub(crate) fn on_lag(&mut self, node: NodeId, now: Time) {
-        if self.sent_to.is_some_and(|leader| leader.2 == node) {
+        if self.sent_to.is_some_and(|leader| leader.node == node) {
             let lanes = self.lanes.iter_mut().flatten();
-            for again_at in lanes.filter_map(|pending| pending.again_at.as_mut()) {
-                *again_at = now.plus_ms(AGAIN_MS).max(*again_at);
+            for retry_at in lanes.filter_map(|pending| pending.retry_at.as_mut()) {
+                *retry_at = now.plus_ms(RETRY_MS).max(*retry_at);
             }
         }
     }
 
-    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the
-    /// replicas. Returns true if some call must be resent.
-    pub(crate) fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
+    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` says how many of
+    /// the group's replicas this node reaches. Returns true if some call must be resent.
+    pub(crate) fn check(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
         let needed = n / 2 + 1;
@@ -322,8 +329,8 @@ impl Calls {
             if pending.route == Route::Local {
                 continue;
             }
-            is_late |= pending.again_at.take_if(|at| *at <= now).is_some();
-            if pending.again_at.is_none() {
+            is_late |= pending.retry_at.take_if(|at| *at <= now).is_some();
+            if pending.retry_at.is_none() {
                 self.unsent.push(lane);
             }
         }
@@ -343,13 +350,14 @@ impl Calls {
         } else {
             pending.request.job = pending.request.job.emptied();
             pending.wait_ends = pending.wait_ends.min(site.now.time);
-            (pending.is_given_up, pending.again_at) = (true, None);
+            (pending.is_given_up, pending.retry_at) = (true, None);
             self.unsent.push(lane);
         }
-        Some((self.sent_to?.2, CallId { caller, lane, number }))
+        Some((self.sent_to?.node, CallId { caller, lane, number }))
     }
 
-    /// For [`Mutant::RepeatRerouted`].
+    /// Reroutes all calls of clients, even those that were sent. Only the planted bug [`Mutant::RepeatRerouted`] does
+    /// that.
     pub(crate) fn redirect_all(&mut self, SlotRange { first, end }: SlotRange) {
         let is_of_client = |pending: &Pending| matches!(pending.request.origin, Origin::Client(_));
         for lane in 0..self.lanes.len() as u32 {
@@ -360,7 +368,7 @@ impl Calls {
         }
     }
 
-    /// The bucket was dropped.
+    /// Fails all calls, because their bucket was dropped.
     pub(crate) fn end_all(&mut self, site: &mut Site) {
         (0..self.lanes.len() as u32).for_each(|lane| self.fail(lane, Cause::NoSuchBucket, site));
     }
@@ -423,15 +431,15 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
     finish(origin, Outcome::Failed(Failure::refused(cause)), site);
 }
 
-/// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need
-/// the capacity.
+/// Delivers the outcome of a call. A client's reply goes out directly, since its calls bypass the node's admission
+/// control: while they wait for a leader or an element, other requests need the capacity.
 pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),
         Origin::Bulk(_)
         | Origin::Forwarder(..)
         | Origin::Child(..)
-        | Origin::Routine(..)
+        | Origin::CoordinatorTask(..)
         | Origin::Part(..)
         | Origin::Nobody => site.finish(origin, outcome),
     }

@@ -11,10 +11,10 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
 use crate::model::storage::DiskSpace;
+use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency};
-use crate::protocol::presence::PresenceMessage;
 use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
@@ -118,14 +118,15 @@ impl Node {
                 }
             }
             Message::Pull(pull) => self.on_pull(from, pull),
-            // It was requested before other pages filled the backlog.
+            // The page was requested before other pages filled the backlog. There is no room for it now, so it counts
+            // as refused.
             Message::PullReply(reply) if self.site.backlog.is_full(Account::Copied) => {
                 self.rebuild.on_refused(from, reply.op, self.site.now.time);
             }
             Message::PullReply(reply) => {
                 if self.rebuild.on_page(from, &reply, &mut self.site) {
                     self.local_replica.merge_rebuilt(reply.records, &mut self.site);
-                    self.go_on_rebuilding();
+                    self.advance_rebuild();
                 }
             }
             Message::Pulse => {}
@@ -135,9 +136,9 @@ impl Node {
             Message::Raft(..) => {}
             Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
-            Message::Presence(PresenceMessage::AskRoom) => self.on_room_asked(from),
-            Message::Presence(PresenceMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),
-            Message::Presence(message) => self.on_presence(from, message),
+            Message::Presence(RegistryMessage::AskRoom) => self.on_room_asked(from),
+            Message::Presence(RegistryMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),
+            Message::Presence(message) => self.on_registry_message(from, message),
             Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),
             Message::Gossip(message) => {
                 self.site.stats.gossip_messages += 1;
@@ -196,7 +197,7 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
             return;
         }
-        // It would be removed along with the old disk's obsolete records.
+        // On an old disk that has not settled, the write would be removed along with the obsolete records.
         if self.site.is_unsettled {
             self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;
@@ -249,15 +250,15 @@ impl Node {
             self.site.refuse(from, Some(forward.op), 0, Refusal::CannotStamp);
             return;
         }
-        let place = if forward.fallback {
+        let runs_at = if forward.fallback {
             RunsAt::Fallback
         } else {
             RunsAt::Here
         };
         let reason = match forward::plan_of(&forward.command, &self.site) {
             Ok(plan) if !self.is_in_time(forward.epoch, &plan) => Some(Refusal::WrongEpoch),
-            Ok(plan) => self.reason_not_to_run(&forward.command, &plan, place),
-            // Its checks fail: run it, so that the client is told which.
+            Ok(plan) => self.reason_not_to_run(&forward.command, &plan, runs_at),
+            // The command is invalid. It runs all the same, so that the client is told why.
             Err(_) => None,
         };
         let reason =
@@ -268,7 +269,7 @@ impl Node {
         }
         let deadline_ms = u64::from(forward.deadline_ms.min(TIMEOUT_MS_MAX));
         let deadline = self.site.now.time.plus_ms(deadline_ms);
-        self.begin(Origin::Forwarder(from, forward.op), forward.command, deadline, place);
+        self.begin(Origin::Forwarder(from, forward.op), forward.command, deadline, runs_at);
     }
 
     fn is_in_time(&self, planned: Epoch, plan: &CheckedTarget) -> bool {
@@ -277,9 +278,9 @@ impl Node {
     }
 
     /// Why this node does not run a command that was forwarded to it as a replica, or as a fallback.
-    fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, place: RunsAt) -> Option<Refusal> {
+    fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, runs_at: RunsAt) -> Option<Refusal> {
         let site = &self.site;
-        let (is_in_place, can_run) = match place {
+        let (is_in_place, can_run) = match runs_at {
             RunsAt::Fallback => (
                 put::may_be_stamped_by_fallback(command) && site.routing.is_fallback(site.routing.place_of(&plan.key)),
                 can_be_fallback(command, site),

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::available::coordinator::Operation;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::repair_damage::Repair;
-use crate::available::coordinator::{Meta, Operation};
 use crate::base::id::{GroupId, NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
 use crate::base::mutants::{Mutant, active};
@@ -154,7 +155,7 @@ impl Node {
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);
         let file = corrupt.file.clone();
         self.site.notice(Notice::Corruption { file, can_rebuild });
-        // Without other copies what can still be read of the file is all there is.
+        // Without other copies the file is kept: what can still be read of it is all there is.
         if !can_rebuild {
             return;
         }
@@ -187,7 +188,7 @@ impl Node {
     }
 
     /// Asks for the next pages; a copy is complete once all of them are durable here.
-    pub(super) fn go_on_rebuilding(&mut self) {
+    pub(super) fn advance_rebuild(&mut self) {
         for (place, aim) in self.rebuild.take_pulled(|place| self.local_replica.is_merging(place)) {
             if self.local_replica.take_missed(place) {
                 self.rebuild.begin_again(place, aim, &self.site);
@@ -195,7 +196,7 @@ impl Node {
                 self.on_pulled(place, aim);
             }
         }
-        self.rebuild.go_on(self.local_replica.pages_merging(), &mut self.site);
+        self.rebuild.advance(self.local_replica.pages_merging(), &mut self.site);
     }
 
     /// This node's disk has lost data, so nothing on it can be relied on.

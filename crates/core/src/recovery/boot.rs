@@ -30,7 +30,7 @@ pub(crate) struct Boots {
     settled: bool,
     /// That write waits until this node knows what was collected since the state that its disk holds.
     learning: bool,
-    /// It keeps asking for GC generations, although it holds nothing that could be older.
+    /// This node keeps asking for GC generations, although it holds nothing that could be older.
     asks_generations: bool,
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
@@ -50,7 +50,7 @@ pub(crate) struct Boots {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DiskFinding {
     /// Nothing is wrong.
-    Sound,
+    Healthy,
     /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
     Regressed,
 }
@@ -122,10 +122,10 @@ impl Boots {
 
     /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are
     /// done.
-    pub(crate) fn go_on(&self, site: &mut Site) {
-        let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
-        let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
-        for peer in strangers {
+    pub(crate) fn advance(&self, site: &mut Site) {
+        let needs_greeting = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
+        let peers: Vec<NodeId> = site.peers.connected().filter(needs_greeting).collect();
+        for peer in peers {
             self.say(peer, site);
         }
     }
@@ -210,10 +210,10 @@ impl Boots {
         true
     }
 
-    /// What a peer remembers of this node.
+    /// Handles a peer's reply to this node's greeting, which says what the peer remembers of this node.
     pub(crate) fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
         if reply.nonce != self.nonce() {
-            return DiskFinding::Sound;
+            return DiskFinding::Healthy;
         }
         if !reply.regressed {
             site.peers.set_accepting(from, true);
@@ -246,7 +246,7 @@ impl Boots {
                 site.stamper.resume(&marker);
             }
         }
-        DiskFinding::Sound
+        DiskFinding::Healthy
     }
 
     /// True if this answers the current boot's greeting.
@@ -271,7 +271,7 @@ impl Boots {
         self.asks_generations = asks;
     }
 
-    /// Before it may settle, this node must know what was collected: it asks.
+    /// Asks the peers what tombstone GC has collected. This node must know that before it may settle.
     pub(crate) fn learn(&mut self, site: &mut Site) {
         self.learning = true;
         let connected: Vec<NodeId> = site.peers.connected().collect();

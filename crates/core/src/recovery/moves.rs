@@ -16,7 +16,7 @@ use crate::cluster::{self, Change, Cluster, Move, Part, Replicas, Stage, Step};
 use crate::site::Site;
 
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
-const LOOK_AFTER_MS: u64 = 100;
+const CHECK_AFTER_MS: u64 = 100;
 /// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall
 /// clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew
 /// only costs the batching.
@@ -91,13 +91,14 @@ pub(crate) struct Moves {
     /// Places whose replica state is not durable yet. No step rests on them until it is.
     saving: BTreeMap<Place, Token>,
     asked: BTreeMap<Token, Place>,
-    /// The newest ring that was known when each peer last greeted. What a peer said until then may be of another disk.
+    /// The newest ring that was known when each peer last sent its boot greeting. What a peer reported until then may
+    /// have been true of another disk.
     pub greeted_in: BTreeMap<NodeId, u64>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
     /// Steps never wait for the proposal interval.
     pub skips_batching: bool,
-    /// Partitions move, and no other node has a first copy before it.
+    /// The rebalancing nears its end: partitions move, but no other node still has to make a first copy.
     pub is_ending: bool,
     /// The requests that this node had taken part in at the last housekeeping.
     requests: u64,
@@ -141,8 +142,9 @@ impl Moves {
         self.proposed.is_some()
     }
 
-    /// A step may be ready. `is_working`: this node pulls or cleans up, and so will have further steps.
-    pub(crate) fn look_soon(&mut self, is_working: bool, site: &Site) {
+    /// Schedules a check for steps that are ready. `is_working` says that this node pulls or cleans up, and so will
+    /// have further steps.
+    pub(crate) fn check_soon(&mut self, is_working: bool, site: &Site) {
         let ms = if self.batches_proposals() {
             let are_more_coming = is_working || !self.is_ending;
             let interval_ms = if are_more_coming {
@@ -152,7 +154,7 @@ impl Moves {
             };
             interval_ms - site.now.wall.0 % interval_ms
         } else {
-            LOOK_AFTER_MS
+            CHECK_AFTER_MS
         };
         self.due = self.due.min(site.now.time.plus_ms(ms));
     }
@@ -183,14 +185,14 @@ mod tests {
         let (placement, partition) = (cluster::PlacementId(1), crate::base::id::PartitionId(0));
         let [a, b] = [1, 2].map(|epoch| (cluster::PartId { placement, partition }, epoch, Step::Switch));
         let mut moves = Moves::default();
-        let looks = [
+        let checks = [
             (&[a][..], 0),
             (&[a, b], 100),
             (&[b], 200),
             (&[b], 300),
             (&[b], 200 + LOST_MS),
         ];
-        let proposed = looks.map(|(steps, ms)| moves.proposes(steps, Time(0).plus_ms(ms)));
+        let proposed = checks.map(|(steps, ms)| moves.proposes(steps, Time(0).plus_ms(ms)));
         assert_eq!(proposed, [true, false, true, false, true]);
     }
 

@@ -120,7 +120,8 @@ impl Scrub {
 
     /// Sets when the pass goes on, or the next one begins.
     fn plan(&mut self, site: &Site) {
-        // A pass may have begun in what is now the future. A node that restarts often would never wait that out.
+        // After the clock was set back, a pass may have begun in what is now the future. A node that restarts often
+        // would never wait that out.
         let since_begun = site.now.wall.0.abs_diff(self.memory.begun.0);
         let wait_ms = match self.memory.position {
             Some(_) => 0,
@@ -142,7 +143,7 @@ impl Scrub {
     }
 
     /// Asks for the next part if it is time for it.
-    pub(crate) fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn advance(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::Scrub);
         if !site.out_of_service && self.runs.begins(&pace) {
             self.due = site.now.time;
@@ -361,8 +362,8 @@ mod tests {
         while scrub.progress().ended.is_none() {
             site.now.wall.0 += site.now.time.ms_until(scrub.due());
             site.now.time = scrub.due();
-            site.background.go_on(site.now.time, read, true);
-            scrub.go_on(&mut site);
+            site.background.advance(site.now.time, read, true);
+            scrub.advance(&mut site);
             read += PART_BYTES;
             let of_records = read.saturating_sub(file_bytes) / 4;
             let part = Scrubbed {

@@ -19,8 +19,8 @@ use crate::site::Site;
 pub(crate) const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 /// A slice is due once this part of its bytes is garbage.
 const GARBAGE_PART: u128 = 8;
-/// Less garbage waits as long as it would take to scan all slices at this rate.
-const PATIENT_BYTES_PER_SECOND: u64 = 1 << 20;
+/// A slice with less garbage waits for as long as a scan of all slices would take at this rate.
+const DELAY_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Some deaths are not expected, such as that of a field which arrives after its key's delete. So any slice is scanned
 /// again after this long, in milliseconds.
 const UNEXPECTED_MS: u64 = 24 * 3_600_000;
@@ -66,10 +66,10 @@ struct Slice {
     since: Time,
     /// No garbage is expected before this.
     first: Time,
-    /// What that scan left in it. Without bytes it is due at `first`.
+    /// The records and bytes that the last scan left in the slice. A slice without bytes is due at `first`.
     records: u64,
     bytes: u64,
-    /// The records among those that are no fields.
+    /// How many of those records are not fields of hashes.
     keys: u64,
     /// A histogram of when its records become garbage.
     dying: [u32; BINS],
@@ -98,13 +98,13 @@ impl Slice {
         records
     }
 
-    fn is_due(&self, patience_ms: u64, now: Time) -> bool {
+    fn is_due(&self, delay_ms: u64, now: Time) -> bool {
         if now < self.first {
             return false;
         }
         let dying: u128 = self.dying.iter().copied().map(u128::from).sum();
         let garbage_bytes = u128::from(self.dying_bytes) * u128::from(self.garbage(now)) / dying.max(1);
-        garbage_bytes * GARBAGE_PART >= u128::from(self.bytes) || self.first.plus_ms(patience_ms) <= now
+        garbage_bytes * GARBAGE_PART >= u128::from(self.bytes) || self.first.plus_ms(delay_ms) <= now
     }
 }
 
@@ -156,7 +156,7 @@ pub struct Deaths {
     partitions: Partitions,
     places: FastMap<Place, Expected>,
     /// How long a slice with little garbage waits, in milliseconds.
-    patience_ms: u64,
+    delay_ms: u64,
 }
 
 impl Deaths {
@@ -164,7 +164,7 @@ impl Deaths {
         Self {
             partitions,
             places: FastMap::default(),
-            patience_ms: 0,
+            delay_ms: 0,
         }
     }
 
@@ -191,13 +191,14 @@ impl Deaths {
         }
     }
 
-    /// Adapts the patience to the size of the data, and returns the garbage in the slices that are due, in records.
-    pub(crate) fn look(&mut self, now: Time) -> u64 {
+    /// Adapts the delay for slices with little garbage to the size of the data, and returns the garbage in the slices
+    /// that are due, in records.
+    pub(crate) fn check(&mut self, now: Time) -> u64 {
         let slices = || self.places.values().flat_map(|place| &place.slices);
-        let patience_ms = slices().map(|slice| slice.bytes).sum::<u64>() / (PATIENT_BYTES_PER_SECOND / 1_000);
-        let due = slices().filter(|slice| slice.is_due(patience_ms, now));
+        let delay_ms = slices().map(|slice| slice.bytes).sum::<u64>() / (DELAY_BYTES_PER_SECOND / 1_000);
+        let due = slices().filter(|slice| slice.is_due(delay_ms, now));
         let garbage = due.map(|slice| slice.garbage(now)).sum();
-        self.patience_ms = patience_ms;
+        self.delay_ms = delay_ms;
         garbage
     }
 
@@ -208,7 +209,7 @@ impl Deaths {
         }
     }
 
-    /// A record is worth another look from then on, although no space is gained.
+    /// Has a record scanned again from `at` on, although that frees no space.
     pub(crate) fn revisit(&mut self, key: &RecordKey, at: Time) {
         if let Some(slice) = self.slice_mut(key) {
             slice.first = slice.first.min(at);
@@ -231,8 +232,8 @@ impl Deaths {
         if is_whole {
             expected.rests_until = now;
         }
-        let patience_ms = self.patience_ms;
-        let is_due = |slice: &Slice| is_whole || slice.is_due(patience_ms, now);
+        let delay_ms = self.delay_ms;
+        let is_due = |slice: &Slice| is_whole || slice.is_due(delay_ms, now);
         if now < expected.rests_until || !expected.slices.iter().any(is_due) {
             return None;
         }
@@ -401,7 +402,7 @@ mod tests {
             }
             deaths.end_scan(PLACE);
         }
-        deaths.look(second(0));
+        deaths.check(second(0));
         deaths
     }
 
@@ -423,8 +424,8 @@ mod tests {
     #[test]
     fn slices_are_due_once_an_eighth_of_them_has_died() {
         let mut deaths = scanned(|number| Some(number % 100 * 40));
-        assert_eq!(deaths.look(second(400)), 0);
-        let garbage = deaths.look(second(600));
+        assert_eq!(deaths.check(second(400)), 0);
+        let garbage = deaths.check(second(600));
         assert!((RECORDS / 8..RECORDS / 5).contains(&garbage), "{garbage}");
     }
 
@@ -433,6 +434,6 @@ mod tests {
         let mut deaths = scanned(|_| Some(1));
         let covered = deaths.begin_scan(PLACE, false, second(100)).expect("it is due");
         deaths.abandon_scan(covered, key(RECORDS / 2 + 50).as_bytes());
-        assert_eq!(deaths.look(second(100)), RECORDS / 2);
+        assert_eq!(deaths.check(second(100)), RECORDS / 2);
     }
 }

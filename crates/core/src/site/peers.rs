@@ -9,7 +9,7 @@ use crate::base::time::{Hlc, Now, Time};
 use crate::gossip::liveness::Liveness;
 use crate::site::clock_offset::ClockOffset;
 use crate::site::forwards::ForwardsSeen;
-use crate::site::lag::Progress;
+use crate::site::lag::LinkProgress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
@@ -19,9 +19,10 @@ const WALL_MS_MAX: u64 = 1 << 48;
 #[derive(Debug, Default)]
 struct Peer {
     connected: bool,
-    /// Its boot message came on this connection, and its disk is either the one it had or durably marked as replaced.
+    /// The peer's boot message came on this connection, and its disk is either the one it had or durably marked as
+    /// replaced.
     introduced: bool,
-    /// It has accepted this node's disk on this connection, so it answers requests.
+    /// The peer has accepted this node's disk on this connection, so it answers requests.
     accepting: bool,
     /// The two completed the handshake on an earlier connection of this boot.
     met_before: bool,
@@ -41,7 +42,7 @@ struct Peer {
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
     offset: ClockOffset,
-    progress: Progress,
+    progress: LinkProgress,
     /// The hybrid clock reading in its last message.
     hlc: Hlc,
 }
@@ -147,7 +148,7 @@ impl Peers {
         self.peers.get(&node).map_or(Liveness::Dead, |peer| peer.liveness)
     }
 
-    /// Since when that is believed.
+    /// Since when the node has had its current liveness.
     #[must_use]
     pub fn since(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.since)
@@ -259,7 +260,7 @@ impl Peers {
     }
 
     /// How far the peer's messages have come; `None` if it is no member.
-    pub(crate) fn progress_of(&mut self, node: NodeId) -> Option<&mut Progress> {
+    pub(crate) fn progress_of(&mut self, node: NodeId) -> Option<&mut LinkProgress> {
         self.peers.get_mut(&node).map(|peer| &mut peer.progress)
     }
 
@@ -328,8 +329,9 @@ impl Peers {
         skews
     }
 
-    /// True while the clocks of silent peers decide a dispute: some peer disagrees with ours, and none that is still
-    /// heard agrees. A single peer decides nothing: it may be the one that is wrong, and never return.
+    /// True while the old clock samples of silent peers must be kept to decide a dispute: some peer disagrees with this
+    /// node's clock, and none that is still heard agrees. A single peer decides nothing: it may be the one that is
+    /// wrong, and never return.
     fn needs_old_clocks(&self, now: Now) -> bool {
         let agrees = |offset| is_near(ahead_of(offset, now));
         let has_ally = self
@@ -346,7 +348,7 @@ impl Peers {
 
     /// True if this node's clock is near enough to its peers' for stamping and expiring.
     #[must_use]
-    pub fn is_clock_sound(&self, now: Now) -> bool {
+    pub fn is_clock_healthy(&self, now: Now) -> bool {
         is_near(self.clock_skew_ms(now))
     }
 
@@ -450,11 +452,11 @@ mod tests {
         let mut mine_is_off = peers();
         mine_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
         mine_is_off.observe(NodeId(2), 5, 1_030_100, Hlc::ZERO, now(0));
-        assert!(!mine_is_off.is_clock_sound(now(1)));
+        assert!(!mine_is_off.is_clock_healthy(now(1)));
         let mut theirs_is_off = peers();
         theirs_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
         theirs_is_off.observe(NodeId(2), 5, 1_000_000, Hlc::ZERO, now(0));
-        assert!(theirs_is_off.is_clock_sound(now(1)));
+        assert!(theirs_is_off.is_clock_healthy(now(1)));
     }
 
     #[test]
@@ -473,6 +475,6 @@ mod tests {
             peers.observe(node, 5, 1_000_000, Hlc::ZERO, now(0));
             peers.observe(node, 5, 1_000_001, Hlc::ZERO, now(60_000));
         }
-        assert!(peers.is_clock_sound(now(60_000)));
+        assert!(peers.is_clock_healthy(now(60_000)));
     }
 }

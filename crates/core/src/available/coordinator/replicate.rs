@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::Meta;
 use crate::available::coordinator::busy_replicas::BusyReplicas;
+use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::ring_mismatch::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -164,7 +164,7 @@ impl Replication {
             Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
             Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyReplicaLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
-            Event::Look => {
+            Event::Check => {
                 let mut due = self.busy.take_due(site.now.time);
                 due.retain(|node| self.is_awaited(*node));
                 if !self.is_outdated(site) {

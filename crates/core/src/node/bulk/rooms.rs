@@ -1,5 +1,6 @@
-//! What the cluster's clients leave for bulk requests. These load nodes whose clients their coordinator never meets,
-//! such as a group's leader, and a replica can't tell them from those of clients. So the coordinator asks its peers.
+//! Finds how much capacity the cluster's clients leave for bulk requests. Bulk requests also load other nodes, such as
+//! a group's leader, whose clients the coordinator never sees. And a replica can't tell them from clients' requests. So
+//! the coordinator polls its peers, and slows down for the busiest.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +8,8 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::protocol::client_registry::{RegistryMessage, Room};
 use crate::protocol::message::Message;
-use crate::protocol::presence::{PresenceMessage, Room};
 use crate::site::Site;
 
 /// The peers are asked this often while bulk requests come, in milliseconds.
@@ -18,7 +19,7 @@ const FRESH_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Rooms {
-    /// The requests of this node's clients when it last looked.
+    /// The count of this node's client requests at the last check.
     requests_seen: u64,
     has_clients_until: Time,
     /// Each peer's last answer, and until when it counts.
@@ -51,7 +52,7 @@ impl Rooms {
         self.of_peers.retain(|_, (_, until)| now < *until);
         let peers = Vec::from_iter(site.peers.up());
         if !peers.is_empty() && site.routing.ring().cluster().has_feature(features::UPKEEP) {
-            site.send(&peers, Message::Presence(PresenceMessage::AskRoom));
+            site.send(&peers, Message::Presence(RegistryMessage::AskRoom));
         }
     }
 

@@ -37,7 +37,7 @@ const PULL_TIMEOUT_MS: u64 = 5_000;
 const AGAIN_MS: u64 = 5_000;
 /// How long a replica that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
 const REFUSED_MS: u64 = 100;
-/// How soon to look whether pages have become durable, in milliseconds.
+/// How soon to check whether pages have become durable, in milliseconds.
 const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
@@ -51,7 +51,7 @@ struct Pulling {
     from: NodeId,
     range: Range,
     /// Set while this node still reads its own page.
-    looking: Option<Token>,
+    local_read: Option<Token>,
     op: OpId,
     deadline: Time,
     /// The rate that sizes the page at both nodes.
@@ -59,9 +59,9 @@ struct Pulling {
     /// The records that this node has there, and their weight.
     own_records: usize,
     own_bytes: u64,
-    /// A look has shown that it has none.
+    /// The local read has shown that this node has no record in the range.
     is_empty: bool,
-    /// What it was charged in advance against the share and against the ceiling, in microseconds.
+    /// What the page was charged in advance against the share and against the ceiling, in microseconds.
     share_us: u64,
     ceiling_us: u64,
 }
@@ -92,8 +92,8 @@ struct Begun {
 pub struct Rebuild {
     left: BTreeMap<(Aim, Place), Sources>,
     pulling: BTreeMap<Place, Pulling>,
-    /// What is left of a range in which this node has found no record. A look there for each page would pass the same
-    /// tombstones again. A record that has come since is merely sent once more.
+    /// What is left of a range in which this node has found no record. Reading it again for each page would scan the
+    /// same tombstones each time. A record that has come since is merely sent once more.
     empty: BTreeMap<Place, Range>,
     /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
@@ -138,7 +138,7 @@ impl Rebuild {
         false
     }
 
-    /// Plans it once more, after a rest: some of what came could not be merged.
+    /// Plans to pull a place again, after a pause, because some of what came could not be merged.
     pub(crate) fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
         self.begin(place, aim, site);
         self.rest(aim, place, None, site);
@@ -166,14 +166,14 @@ impl Rebuild {
         self.left.is_empty()
     }
 
-    /// When `go_on` is due, beside the node's housekeeping.
+    /// When `advance` is due, beside the node's housekeeping.
     #[must_use]
     pub fn due(&self) -> Time {
         self.due
     }
 
     /// Asks for the next pages. Pages that are `merging` are not durable yet, and count like those on their way.
-    pub fn go_on(&mut self, merging: usize, site: &mut Site) {
+    pub fn advance(&mut self, merging: usize, site: &mut Site) {
         let now = site.now.time;
         let late = self.pulling.extract_if(.., |_, pulling| pulling.deadline <= now);
         for (place, pulling) in late.collect::<Vec<_>>() {
@@ -217,11 +217,11 @@ impl Rebuild {
             && let Some((aim, place, from, range)) = self.choose(site)
         {
             let empty = self.empty.remove(&place).filter(|empty| empty.start == range.start);
-            let look = || site.ask_store(first_page(range.clone(), bytes_per_second, site).into());
+            let read_locally = || site.ask_store(first_page(range.clone(), bytes_per_second, site).into());
             let pulling = Pulling {
                 aim,
                 from,
-                looking: empty.is_none().then(look),
+                local_read: empty.is_none().then(read_locally),
                 bytes_per_second,
                 is_empty: empty.is_some(),
                 range: empty.unwrap_or(range),
@@ -236,7 +236,7 @@ impl Rebuild {
                     self.ceiling.begin(now)
                 },
             };
-            if pulling.looking.is_none() {
+            if pulling.local_read.is_none() {
                 pulling.ask(place, Vec::new(), site);
             }
             self.pulling.insert(place, pulling);
@@ -264,7 +264,7 @@ impl Rebuild {
 
     /// The local page is read: asks the other replica. Returns the reply if it is not for a rebuild.
     pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
-        let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
+        let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.local_read == Some(token)) else {
             return Some(reply);
         };
         pulling.is_empty = matches!(&reply, StoreReply::Page(page) if page.hashes.is_empty());
@@ -274,7 +274,7 @@ impl Rebuild {
         } else {
             ScanPage::default()
         };
-        pulling.looking = None;
+        pulling.local_read = None;
         pulling.own_records = own.hashes.len();
         pulling.own_bytes = own.hashed_weight;
         pulling.range.end = own.next.or(pulling.range.end.take());
@@ -293,9 +293,9 @@ impl Rebuild {
         };
         let (aim, range, deadline) = (pulling.aim, &pulling.range, pulling.deadline);
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
-        let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
+        let has_advanced = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold records that all replicas have collected since.
-        if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
+        if reply.failed || deadline <= site.now.time || !is_of_place || !has_advanced {
             if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
                 sources.on_failed(from);
             }

@@ -1,0 +1,159 @@
+//! One node's view of the members' health, outside the metadata log: which of them answer, and how full they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::NodeId;
+use crate::cluster::group_view::GroupView;
+use crate::cluster::ring::Ring;
+use crate::cluster::{Cluster, Conditions};
+use crate::gossip::member::Usage;
+use crate::model::bucket::{Bucket, Mode};
+use crate::model::quorum::{Need, QuorumSize, Replica};
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LivenessView {
+    /// Members that this node can't reach.
+    pub away: BTreeSet<NodeId>,
+    /// The unreachable members that gossip calls dead.
+    pub dead: BTreeSet<NodeId>,
+    /// Members whose disks take no more values.
+    pub full: BTreeSet<NodeId>,
+    /// Each member's last report, this node's included.
+    pub usage: BTreeMap<NodeId, Usage>,
+    /// The voters of the cluster group.
+    pub voters: Vec<NodeId>,
+    /// The voters that are away or were removed.
+    pub missing_voters: Vec<NodeId>,
+    /// No leader was heard of for several elections. Voters that have lost their disks answer, and can't vote.
+    pub is_leaderless: bool,
+}
+
+/// Why requests would fail without some nodes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Needed<'a> {
+    /// A bucket whose own r or w, or whose majority, could not be met.
+    pub bucket: &'a Bucket,
+    /// Other replicas that are away, full or not ready. If there are none, the bucket's quorums always need the nodes.
+    pub unfit: Vec<NodeId>,
+}
+
+impl LivenessView {
+    /// True if this node reaches more than half of the voters.
+    #[must_use]
+    pub fn reaches_majority(&self) -> bool {
+        self.missing_voters.len() * 2 < self.voters.len()
+    }
+
+    /// True unless it is known that the cluster group decides nothing now.
+    #[must_use]
+    pub fn can_decide(&self) -> bool {
+        self.reaches_majority() && !self.is_leaderless
+    }
+
+    /// True if a member does not answer, and may only be restarting or behind one broken link.
+    #[must_use]
+    pub fn is_in_doubt(&self, node: NodeId) -> bool {
+        self.away.contains(&node) && !self.dead.contains(&node)
+    }
+
+    /// The bytes of all members together.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        self.usage
+            .values()
+            .map(|usage| usage.data_bytes)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// The bytes of one replica of a partition, on average. Nodes don't report how large each bucket is.
+    #[must_use]
+    pub fn partition_bytes(&self, cluster: &Cluster) -> u64 {
+        let replicas = cluster.parts().flat_map(|part| &part.replicas);
+        let copies = replicas.filter(|replica| self.usage.contains_key(replica)).count();
+        self.data_bytes().checked_div(copies as u64).unwrap_or(0)
+    }
+
+    /// The conditions that a plan for the ring must respect.
+    #[must_use]
+    pub fn conditions(&self, cluster: &Cluster) -> Conditions {
+        let bytes = self.partition_bytes(cluster);
+        Conditions {
+            away: self.away.clone(),
+            free: self.usage.iter().map(|(id, usage)| (*id, usage.free_bytes)).collect(),
+            partition_bytes: cluster.placements().map(|(id, _)| (id, bytes)).collect(),
+        }
+    }
+
+    /// Whether every strict request with its bucket's r or w finds enough replicas without these nodes.
+    ///
+    /// # Errors
+    /// The first bucket for which that is not so.
+    pub fn may_stop<'a>(&self, nodes: &[NodeId], ring: &'a Ring) -> Result<(), Needed<'a>> {
+        let counts = |replica: NodeId| !nodes.contains(&replica) && self.is_fit(replica);
+        for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
+            for partition in nodes.iter().flat_map(|node| ring.partitions_of(*node, bucket.id)) {
+                let replicas = ring.replicas((partition, bucket.id));
+                let asked = [
+                    (bucket.r, &replicas[..]),
+                    (bucket.w, &replicas[..]),
+                    (bucket.w, replicas.others()),
+                ];
+                if !asked.iter().all(|(size, side)| is_met(*size, side, counts)) {
+                    let others = replicas
+                        .writers()
+                        .map(|replica| replica.node)
+                        .filter(|replica| !nodes.contains(replica));
+                    let unfit = others.filter(|replica| !self.is_fit(*replica)).collect();
+                    return Err(Needed { bucket, unfit });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether every group of a consistent bucket keeps a majority of its voters without these nodes.
+    ///
+    /// # Errors
+    /// The first bucket for which that is not so.
+    pub fn groups_may_lose<'a>(
+        &self,
+        nodes: &[NodeId],
+        groups: &[GroupView],
+        ring: &'a Ring,
+    ) -> Result<(), Needed<'a>> {
+        for group in groups
+            .iter()
+            .filter(|group| group.is_founded && group.electorate().iter().any(|voter| nodes.contains(voter)))
+        {
+            let others = group.electorate().iter().filter(|voter| !nodes.contains(voter));
+            let (fit, unfit): (BTreeSet<NodeId>, _) = others.partition(|voter| self.is_fit(**voter));
+            if fit.len() * 2 <= group.electorate().len()
+                && let Some(bucket) = ring.catalog().bucket(group.bucket)
+            {
+                return Err(Needed {
+                    bucket,
+                    unfit: Vec::from_iter(unfit),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn is_fit(&self, node: NodeId) -> bool {
+        let is_ready = self.usage.get(&node).is_some_and(|usage| usage.is_ready);
+        is_ready && !self.away.contains(&node) && !self.full.contains(&node)
+    }
+}
+
+/// Whether the replicas that count make this quorum, for clients in each of their data centres.
+fn is_met(size: QuorumSize, replicas: &[Replica], counts: impl Fn(NodeId) -> bool) -> bool {
+    let counting = || replicas.iter().filter(|replica| counts(replica.node));
+    replicas.iter().all(|asked| match size.need(replicas, asked.dc) {
+        Ok(Need::Any(count)) => counting().count() >= usize::from(count),
+        Ok(Need::PerDc(needs)) => needs
+            .iter()
+            .all(|(dc, count)| counting().filter(|replica| replica.dc == *dc).count() >= usize::from(*count)),
+        // Such requests fail with the node too.
+        Err(_) => true,
+    })
+}

@@ -1,0 +1,558 @@
+//! One group of a consistent bucket at this node: its clients' calls, and the node's member of it if it has one. The
+//! ring decides whether the node becomes a member. It remains one until the leader dismisses it.
+
+pub(super) mod index_entry;
+pub(super) mod member;
+mod quiescence;
+pub(super) mod replica_removal;
+pub(super) mod status_poll;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_txn::Job;
+
+use crate::base::id::{GroupId, NodeId, RequestId, Token};
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster;
+use crate::cluster::role::{Role, role_of};
+use crate::consistent::budget::Held;
+use crate::consistent::calls::{Calls, Leader, Request};
+use crate::consistent::group::index_entry::IndexEntry;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::group::replica_removal::ReplicaRemoval;
+use crate::consistent::group::status_poll::{StatusPoll, holders};
+use crate::consistent::leader::service::Service;
+use crate::consistent::placement::{bucket_of, part_of};
+use crate::consistent::raft_log::RaftLog;
+use crate::consistent::sending::{publish, send_about_group};
+use crate::consistent::settings::Settings;
+use crate::model::outcome::Answered;
+use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
+use crate::protocol::consistent::{GroupMessage, Status};
+use crate::protocol::effect::Effect;
+use crate::raft::HEARTBEAT_MS;
+use crate::site::Site;
+
+/// How often a group with pending calls is checked, in milliseconds.
+const CHECK_MS: u64 = 50;
+/// The founding of a group waits this many milliseconds for all replicas before a majority suffices. It is proposed
+/// again after as long.
+const FOUNDING_MS: u64 = 500;
+/// A bucket that is created on first use has its creation proposed again after this many milliseconds: any other
+/// decision of the cluster group makes the proposal stale.
+const CREATION_MS: u64 = CHECK_MS;
+/// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
+const HOPELESS_MS: u64 = 3_000;
+
+#[derive(Debug)]
+pub(crate) struct BucketGroup {
+    pub id: GroupId,
+    pub calls: Calls,
+    pub status_poll: StatusPoll,
+    pub member: Option<GroupMember>,
+    removal: Option<ReplicaRemoval>,
+    /// A command to propose to the cluster group.
+    pub proposal: Option<cluster::Command>,
+    propose_at: Time,
+    /// Jobs that the leader's sweep wants run, until the router takes them.
+    pub jobs: Vec<Job>,
+    /// The size of a majority and the number of replicas, as outcomes report them.
+    majority: Answered,
+    /// Since when calls have found no leader.
+    leaderless_since: Time,
+    /// The memory that the group held after the last event.
+    pub held: Held,
+    /// What the index of all groups knows of this one.
+    pub indexed: IndexEntry,
+    /// The group is in the node's queue for the backlog budget.
+    pub is_starved: bool,
+    /// When the group last had a call, or another reason not to be quiescent.
+    pub used_at: Time,
+    /// The group was quiescent after the last event.
+    pub was_quiescent: bool,
+    pub check_at: Time,
+    /// When the group next needs a turn.
+    pub due: Time,
+}
+
+impl BucketGroup {
+    /// Starts from the log on disk, if there is one.
+    pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
+        let member = log.and_then(|log| RaftLog::open(id, log, site)).map(GroupMember::new);
+        let mut group = Self {
+            id,
+            calls: Calls::new(if active(Mutant::CallerReused) {
+                site.id.0.into()
+            } else {
+                site.random.next_u64()
+            }),
+            status_poll: StatusPoll::default(),
+            removal: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
+                .then(|| ReplicaRemoval::begin(id, site)),
+            member,
+            proposal: None,
+            jobs: Vec::new(),
+            propose_at: Time(0),
+            majority: Answered::default(),
+            leaderless_since: Time::NEVER,
+            held: Held::default(),
+            indexed: IndexEntry::ABSENT,
+            is_starved: false,
+            used_at: site.now.time,
+            was_quiescent: false,
+            check_at: site.now.time,
+            due: site.now.time,
+        };
+        group.follow_ring(site);
+        group
+    }
+
+    pub(crate) fn role(&self, site: &Site) -> Role {
+        part_of(self.id, site).map_or(Role::Nobody, |part| role_of(site.id, part))
+    }
+
+    fn is_to_hold(&self, site: &Site) -> bool {
+        !matches!(self.role(site), Role::Former | Role::Nobody)
+    }
+
+    /// Becomes a member, or stops being one, as ring and group descriptor say.
+    pub(crate) fn follow_ring(&mut self, site: &mut Site) {
+        self.resume(site);
+        self.check_at = site.now.time;
+        let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
+        // Calls to a bucket that is created on first use wait for its creation.
+        let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
+            self.calls.end_all(site);
+            return self.remove_replica(site);
+        };
+        (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
+        if active(Mutant::RepeatRerouted)
+            && let Some(group) = site.routing.ring().cluster().slot_group(self.id)
+        {
+            self.calls.redirect_all(group.slots);
+        }
+        let descriptor = site.routing.ring().cluster().descriptor(self.id).cloned();
+        if let Some(descriptor) = descriptor {
+            let is_named = |member: &GroupMember| descriptor.voters.contains(&member.raft_log.member_id());
+            match self.member.take_if(|member| member.raft_log.era < descriptor.era) {
+                Some(member) if is_named(&member) => {
+                    let mut raft_log = member.raft_log;
+                    raft_log.found(descriptor.era, descriptor.voters, site);
+                    self.member = Some(GroupMember::new(raft_log));
+                }
+                Some(_) => self.removal = Some(ReplicaRemoval::begin(self.id, site)),
+                None => self.take_member_id(descriptor.era, site),
+            }
+        }
+        let is_empty =
+            |member: &GroupMember| member.raft_log.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
+        if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
+            self.remove_replica(site);
+        }
+    }
+
+    fn take_member_id(&mut self, era: u64, site: &mut Site) {
+        if self.member.is_none() && self.removal.is_none() && self.is_to_hold(site) && !site.out_of_service {
+            self.member = Some(GroupMember::new(RaftLog::create(self.id, era, site)));
+        }
+    }
+
+    fn remove_replica(&mut self, site: &mut Site) {
+        if self.member.take().is_some() {
+            self.removal = Some(ReplicaRemoval::begin(self.id, site));
+        }
+    }
+
+    /// True if this node has nothing of the bucket on its disk.
+    pub(crate) fn has_no_replica(&self) -> bool {
+        self.member.is_none() && self.removal.is_none()
+    }
+
+    /// About how many records this node has yet to get, or to delete.
+    pub(crate) fn records_left(&self) -> u64 {
+        match (&self.member, &self.removal) {
+            (Some(member), _) => member.transfer.records_left(&member.raft_log),
+            (None, removal) => removal.as_ref().map_or(0, ReplicaRemoval::records_left),
+        }
+    }
+
+    /// The leader, if this node knows one and can reach it.
+    pub(crate) fn leader(&self, site: &Site) -> Option<Leader> {
+        let raft_log = self.member.as_ref().map(|member| &member.raft_log);
+        let (era, term) = raft_log.map_or((0, 0), |raft_log| (raft_log.era, raft_log.raft.term()));
+        let followed = raft_log
+            .and_then(|raft_log| raft_log.raft.leader())
+            .map(|member_id| Leader {
+                era,
+                term,
+                node: member_id.node,
+            });
+        // A voter hears from its leader directly, so it believes a polled status only if that names a later term.
+        let is_voter = || raft_log.is_some_and(|raft_log| raft_log.raft.voters().contains(&raft_log.member_id()));
+        let is_news =
+            |told: &Leader| (told.era, told.term) > (era, term) || !is_voter() || self.role(site) != Role::Replica;
+        let told = self
+            .status_poll
+            .leader(site.id)
+            .filter(|told| Some(*told) > followed)
+            .filter(is_news);
+        told.or(followed).filter(|leader| site.is_reachable(leader.node))
+    }
+
+    pub(crate) fn service(&mut self) -> Option<&mut Service> {
+        self.member.as_mut()?.service.as_mut()
+    }
+
+    fn serves_stale_reads(&self, now: Time) -> bool {
+        self.member
+            .as_ref()
+            .is_some_and(|member| member.stale_reader.serves(&member.raft_log, now))
+    }
+
+    pub(crate) fn call(&mut self, request: Request, site: &mut Site) {
+        let serves_stale = request.is_stale && self.serves_stale_reads(site.now.time);
+        self.calls.begin(request, serves_stale, site);
+    }
+
+    /// Runs after each event: advances the member, sends the answers that are ready, and sets `due`.
+    pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        let now = site.now.time;
+        self.resume_if_used(site);
+        if site.out_of_service {
+            // The member could not make its promises durable. To the others it is down until it is restarted.
+            (self.member, self.removal) = (None, None);
+        }
+        match &mut self.member {
+            Some(GroupMember {
+                stale_reader, raft_log, ..
+            }) => {
+                stale_reader.run(&mut self.calls, raft_log, &settings.languages, self.majority.n, site);
+            }
+            None => self.calls.send_local_to_leader(),
+        }
+        let leader = self.leader(site);
+        if let Some(member) = &mut self.member {
+            member.advance(settings, storage, site);
+        }
+        self.send_answers(site);
+        self.check_if_resumed(now);
+        if leader.is_some() {
+            self.leaderless_since = Time::NEVER;
+        } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
+            (self.leaderless_since, self.check_at) = (now, now);
+        }
+        if self.calls.len() > 0 {
+            self.check_at = self.check_at.min(now.plus_ms(CHECK_MS));
+        }
+        let can_send = leader.filter(|leader| leader.node != site.id || self.service().is_some());
+        self.due = match &self.member {
+            _ if can_send.is_some_and(|leader| self.calls.has_unsent(leader)) => now,
+            Some(member) => member.due(settings, now).min(self.check_at),
+            None => self.check_at,
+        };
+    }
+
+    /// Passes the calls of this turn to the leader together, so that their jobs share the misses of the processor's
+    /// cache.
+    pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
+        if site.now.time >= self.check_at {
+            self.check(site);
+        }
+        let leader = self.leader(site);
+        if let Some(leader) = leader.filter(|leader| leader.node != site.id) {
+            self.send_calls(leader, site);
+        }
+        if let Some(GroupMember {
+            service: Some(service),
+            raft_log,
+            ..
+        }) = &mut self.member
+        {
+            service.renew_steps();
+            if let Some(leader) = leader.filter(|leader| leader.node == site.id) {
+                let take = |request| service.take(site.id, request, &raft_log.share, site);
+                self.calls.take_unsent(leader, site.now.time, take);
+            }
+        }
+    }
+
+    /// Ends the node's turn: sends what was batched, and acts on timers.
+    pub(crate) fn end_turn(&mut self, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            // This comes first, so that the batch which the next entry's head announces is left for the next tick.
+            member.raft_log.apply_announced(site);
+            if let Some(service) = &mut member.service {
+                service.end_turn(&mut member.raft_log, site);
+            }
+            member.raft_log.advance(site);
+            member.stale_reader.end_turn();
+        }
+    }
+
+    fn send_calls(&mut self, leader: Leader, site: &mut Site) {
+        let (mut requests, mut bytes) = (Vec::new(), 0);
+        self.calls.take_unsent(leader, site.now.time, |request| {
+            bytes += request.job.as_bytes().len() as u64;
+            requests.push(request);
+            if bytes >= RAFT_APPEND_BYTES_MAX {
+                send_about_group(
+                    &[leader.node],
+                    self.id,
+                    GroupMessage::Calls(std::mem::take(&mut requests)),
+                    site,
+                );
+                bytes = 0;
+            }
+        });
+        if !requests.is_empty() {
+            send_about_group(&[leader.node], self.id, GroupMessage::Calls(requests), site);
+        }
+    }
+
+    fn send_answers(&mut self, site: &mut Site) {
+        let Some(GroupMember {
+            service: Some(service),
+            raft_log,
+            ..
+        }) = &mut self.member
+        else {
+            return;
+        };
+        while let Some(round) = service.take_round(raft_log) {
+            self.jobs.extend(round.jobs);
+            for (channel, message) in round.published {
+                publish(channel.clone(), message.clone(), site);
+                site.out.push(Effect::Published { channel, message });
+            }
+            let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+            for (node, call, answer) in round.answers {
+                by_node.entry(node).or_default().push((call, answer));
+            }
+            let own = by_node.remove(&site.id).unwrap_or_default();
+            for (node, answers) in by_node {
+                send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
+            }
+            // This node's own clients come last, so that the other nodes can write to theirs meanwhile.
+            for (call, answer) in own {
+                self.calls.on_answer(call, answer, self.majority, site);
+            }
+        }
+    }
+
+    fn check(&mut self, site: &mut Site) {
+        if self.check_quiescently(site) {
+            return;
+        }
+        let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
+        if needs_leader && now >= self.propose_at {
+            self.propose_creation(site);
+        }
+        let replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
+        let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
+        let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
+        if self.serves_stale_reads(now) {
+            self.calls.take_back_stale();
+        }
+        let is_late = self.calls.check(
+            Answered {
+                answered,
+                ..self.majority
+            },
+            is_hopeless,
+            site,
+        );
+        let is_leaving = self.member.is_some() && !self.is_to_hold(site);
+        if is_late || is_leaving || needs_leader {
+            self.poll_statuses(site);
+        }
+        if let Some(member) = self.member.as_mut().filter(|member| member.raft_log.is_member()) {
+            member.check(site);
+        }
+        self.check_at = if self.has_no_replica() {
+            Time::NEVER
+        } else {
+            now.next_multiple_of_ms(HEARTBEAT_MS)
+        };
+        self.advance_removal(site);
+    }
+
+    fn advance_removal(&mut self, site: &mut Site) {
+        let is_urgent = self.removal.is_some() && self.is_removal_urgent(site);
+        if let Some(removal) = &mut self.removal {
+            self.check_at = self.check_at.min(removal.advance(is_urgent, site));
+        }
+    }
+
+    /// True if disk space is short, or if the group may need this node, which can't be a member again until its old
+    /// replica is removed.
+    fn is_removal_urgent(&self, site: &Site) -> bool {
+        let mut replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
+        site.health.space != DiskSpace::Enough
+            || self.is_to_hold(site)
+            || replicas.any(|replica| !site.is_reachable(*replica))
+    }
+
+    /// Proposes to create the bucket, if it is one that is created on first use and does not exist yet.
+    fn propose_creation(&mut self, site: &Site) {
+        if let Some(command) = site.routing.ring().cluster().to_create_unused(bucket_of(self.id)) {
+            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
+        }
+    }
+
+    /// Requests the status of every node that may have a log.
+    pub(crate) fn poll_statuses(&mut self, site: &mut Site) {
+        let Some(part) = part_of(self.id, site) else { return };
+        let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
+        nodes.retain(|node| site.peers.is_up(*node));
+        send_about_group(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
+        let own = self.status(site.id, is_needed, site);
+        self.on_status(site.id, own, site);
+    }
+
+    fn status(&mut self, asker: NodeId, is_needed: bool, site: &mut Site) -> Status {
+        if is_needed {
+            self.take_member_id(0, site);
+            self.resume(site);
+        }
+        let member = self.member.as_ref();
+        member.map(|member| member.status(asker, site)).unwrap_or_default()
+    }
+
+    fn on_status(&mut self, from: NodeId, status: Status, site: &mut Site) {
+        let now = site.now.time;
+        if let Some(member) = &mut self.member {
+            member.on_status(&status, site);
+            let epoch = part_of(self.id, site).map_or(0, |part| part.epoch);
+            if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
+                self.remove_replica(site);
+            }
+        }
+        self.status_poll.note(from, status, now);
+        let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
+        if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
+            let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
+            self.proposal = self.status_poll.founding(self.id, is_late, site);
+            if self.proposal.is_some() {
+                self.propose_at = now.plus_ms(FOUNDING_MS);
+            }
+        }
+    }
+
+    pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
+        match (message, &mut self.member) {
+            (
+                GroupMessage::Calls(requests),
+                Some(GroupMember {
+                    service: Some(service),
+                    raft_log,
+                    ..
+                }),
+            ) => {
+                requests
+                    .into_iter()
+                    .for_each(|request| service.take(from, request, &raft_log.share, site));
+            }
+            (
+                GroupMessage::Cancel(call),
+                Some(GroupMember {
+                    service: Some(service), ..
+                }),
+            ) => service.cancel(call),
+            (GroupMessage::Answers(answers), _) => {
+                for (call, answer) in answers {
+                    self.calls.on_answer(call, answer, self.majority, site);
+                }
+            }
+            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
+                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
+                send_about_group(&[from], self.id, GroupMessage::Status(status), site);
+            }
+            (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
+                self.on_status(from, status, site)
+            }
+            (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
+            (GroupMessage::Pull(pull), Some(member)) => {
+                member
+                    .transfer
+                    .on_pull(from, pull, Bytes::new(), &member.raft_log, site)
+            }
+            (GroupMessage::Compare(pull, digests), Some(member)) => {
+                member.transfer.on_pull(from, pull, digests, &member.raft_log, site)
+            }
+            (GroupMessage::Pulled(nonce, page), Some(member)) => {
+                member.transfer.on_pulled(nonce, page, &[], &mut member.raft_log, site)
+            }
+            (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
+                member
+                    .transfer
+                    .on_pulled(nonce, Some(page), &bits, &mut member.raft_log, site)
+            }
+            (
+                GroupMessage::Cancel(_)
+                | GroupMessage::Status(_)
+                | GroupMessage::Raft(..)
+                | GroupMessage::Pull(_)
+                | GroupMessage::Pulled(..)
+                | GroupMessage::Compare(..)
+                | GroupMessage::Compared(..),
+                _,
+            ) => {}
+        }
+    }
+
+    /// Transfers leadership to `node` for balance.
+    pub(crate) fn pass_to(&mut self, node: NodeId, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            member.leadership_transfer.pass_to(node, &mut member.raft_log, site);
+        }
+    }
+
+    /// The client of a blocking request has gone.
+    pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        match (self.calls.abandon(request, site), self.service()) {
+            (Some((node, call)), _) if node != site.id => {
+                send_about_group(&[node], self.id, GroupMessage::Cancel(call), site)
+            }
+            (Some((_, call)), Some(service)) => service.cancel(call),
+            (Some(_) | None, _) => {}
+        }
+    }
+
+    /// The connection to a node broke.
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.resume(site);
+        self.calls.on_broken(node);
+        self.status_poll.forget(node);
+        if let Some(member) = &mut self.member {
+            member.raft_log.raft.on_broken(site.now.time, node);
+        }
+        if let Some(service) = self.service() {
+            service.queue.drop_calls_of(|from| from == node);
+            if !active(Mutant::LocksOutlastConnection) {
+                service.is_sweep_due |= service.database.on_node_lost(node.0);
+            }
+        }
+    }
+
+    /// Handles a reply of the store, or returns it if the request was not made here.
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        if let Some(member) = &mut self.member {
+            return member.on_stored(token, reply, site);
+        }
+        let Some(removal) = self.removal.as_mut().filter(|removal| removal.token == Some(token)) else {
+            return Some(reply);
+        };
+        let is_done = reply == StoreReply::Done;
+        if removal.on_stored(reply, site) {
+            self.removal = None;
+            self.follow_ring(site);
+        } else if is_done {
+            self.advance_removal(site);
+        }
+        None
+    }
+}

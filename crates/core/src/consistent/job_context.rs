@@ -1,0 +1,79 @@
+//! What the state machine is told of the node and the cluster: its bucket's language, and the context of each job, such
+//! as the time, a random seed, limits and enabled features.
+
+use torc_txn::slots::SlotRange;
+use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
+
+use crate::base::features;
+use crate::base::id::BucketId;
+use crate::base::mutants::{Mutant, active};
+use crate::consistent::raft_log::RaftLog;
+use crate::model::bucket::{POOL_ID, language_of};
+use crate::model::storage::DiskSpace;
+use crate::site::Site;
+use crate::site::background::page_at;
+
+/// A state machine for a group. It knows only the language of its bucket: any other would misread the records.
+pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site) -> Database {
+    let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
+    Database::new(languages.only(language_of(bucket.unwrap_or(raft_log.bucket()))))
+}
+
+/// The context of a job that begins now in a group; `None` if the bucket is gone.
+pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment> {
+    let cluster = site.routing.ring().cluster();
+    let (revision_min, limits) = (
+        cluster.descriptor(raft_log.group)?.revision_min(),
+        raft_log.share.budget.job_limits(cluster),
+    );
+    let mapped = cluster.slot_group(raft_log.group).copied();
+    let mut context = bucket_context(mapped.map_or(raft_log.bucket(), |group| group.bucket), limits, site)?;
+    context.revision_min = revision_min;
+    context.time_ms = if active(Mutant::ByCalendar) {
+        site.now.wall.0
+    } else {
+        raft_log.time_ms(site.now.time)
+    };
+    if let Some((split, group)) = context.split.as_mut().zip(mapped.filter(|group| group.is_serving)) {
+        split.slots = group.slots;
+    }
+    Some(context)
+}
+
+/// The part of a job's context that all groups of a bucket share.
+#[inline]
+pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
+    let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());
+    let databases = if site.catalog.events() == 0 {
+        0
+    } else {
+        site.catalog.databases_of(bucket)
+    };
+    Some(Moment {
+        size: bucket.size,
+        events: if databases == 0 { 0 } else { site.catalog.events() },
+        databases,
+        time_ms: 0,
+        wall_ms: site.agreed_wall().0,
+        is_wall_unsound: !site.is_clock_healthy(),
+        seed: site.random.next_u64(),
+        revision_min: 0,
+        value_bytes_max: bucket.value_bytes_max,
+        limits,
+        default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
+        is_full: site.health.space != DiskSpace::Enough,
+        majority_has_room: true,
+        has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
+        lacks_feed: !cluster.has_feature(features::FEED),
+        has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
+        may_wait: false,
+        asker: Asker::default(),
+        keeps_expired: false,
+        background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
+        may_split: bucket.id == POOL_ID,
+        split: (bucket.groups > 0).then(|| Split {
+            salt: cluster.salt_of(bucket.id),
+            slots: SlotRange::default(),
+        }),
+    })
+}

@@ -1,0 +1,550 @@
+//! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
+//!
+//! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in
+//! batches, each as one store commit. The log's *head* (its hard state) records which entries are applied, and
+//! *announces* how far the next batch reaches before that is committed to the store. A restart applies that batch
+//! again, which is harmless because entries hold complete records.
+
+mod apply;
+mod clock;
+mod compaction;
+mod lack;
+pub(super) mod loader;
+mod time_notes;
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::{BucketId, GroupId, Token};
+use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
+use crate::base::packed::{self, Packed, structs};
+use crate::base::time::Time;
+use crate::consistent::budget::Share;
+use crate::consistent::placement::bucket_of;
+use crate::consistent::raft_log::clock::GroupClock;
+use crate::consistent::raft_log::lack::Lack;
+use crate::consistent::sending::send_about_group;
+use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
+use crate::protocol::consistent::{GroupMessage, Header};
+use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
+use crate::site::Site;
+
+pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
+
+const VERSION: u8 = 2;
+/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
+/// write is stored once.
+const GATHER_MS: u64 = 10;
+/// Committed entries that have waited this many milliseconds get a write of the head for themselves. Usually they share
+/// the sync of a later entry before that.
+const APPLY_MS: u64 = 50;
+/// An upper bound on the group's time, in milliseconds, which no real group reaches.
+const TIME_MS_MAX: u64 = 1 << 48;
+
+/// The head of the log as it is stored: Raft's hard state in `head`, and what the member must remember beside it.
+#[derive(Debug)]
+struct StoredHead {
+    head: Bytes,
+    member_since_boot: u64,
+    era: u64,
+    applied: u64,
+    time_ms: u64,
+    lack: Option<Lack>,
+}
+
+structs! {
+    StoredHead { head member_since_boot era applied time_ms lack }
+}
+
+/// What a pending write of the log makes durable.
+#[derive(Clone, Copy, Debug)]
+enum Awaited {
+    MemberId,
+    Save(u64),
+    Nothing,
+}
+
+#[derive(Debug)]
+pub(crate) struct RaftLog {
+    pub group: GroupId,
+    /// The era of the group's founding under which the log is kept; 0 before the group is founded.
+    pub era: u64,
+    /// The first boot of this node that may have used the member id.
+    pub member_since_boot: u64,
+    pub raft: Raft,
+    pub lack: Option<Lack>,
+    /// No entry is applied while a page of a snapshot transfer is in flight.
+    pub is_paused: bool,
+    /// A stale read runs, or is about to, so no further batch is announced.
+    pub is_read: bool,
+    /// The disk is fast and has free space, and the node is not about to stop.
+    pub is_fit: bool,
+    /// No voter is alive but unreachable. If this member led, such a voter's clients would not be served.
+    pub reaches_all: bool,
+    /// This log's share of the node's memory budget.
+    pub share: Share,
+    /// The last entry that could not be read back from the disk.
+    pub unreadable: u64,
+    /// How many records this member has applied since the node's start.
+    pub applied_records: u64,
+    /// The last message to the leader said that this member has no memory for more entries.
+    reported_over_budget: bool,
+    /// When the member last stopped being quiescent.
+    pub resumed_at: Time,
+    /// Raft effects for the member to handle.
+    pub news: Vec<Effect>,
+    /// The head that was last sent to the disk. The records reflect no entry after `head.committed`.
+    head: Head,
+    last: u64,
+    /// The store was asked to apply all entries up to here.
+    applied: u64,
+    /// The store has applied all entries up to here.
+    stored: u64,
+    /// Entries that were dropped when the log restarted for a snapshot transfer: the number of that save, and their
+    /// bytes. They may still take memory in the store's queue until the save is answered.
+    discarded: VecDeque<(u64, u64)>,
+    /// Member id and era are durable. Until then the member sends nothing.
+    is_member: bool,
+    clock: GroupClock,
+    /// See [`Header::shared`].
+    shared: u64,
+    awaited: FastMap<Token, Awaited>,
+    /// The store commits in flight, in order: each one's token until it is answered, and the last entry that it
+    /// applies.
+    commits: VecDeque<(Option<Token>, u64)>,
+    /// When the head was last written, other than only to save the time.
+    written_at: Time,
+    time_saved_at: Time,
+    /// Since when committed entries have waited for a head that announces their batch.
+    unannounced_since: Time,
+}
+
+impl RaftLog {
+    /// An empty log with a new member id.
+    pub(crate) fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
+        let head = Head {
+            member_id: draw_member_id(site),
+            ballot: Ballot::default(),
+            committed: 0,
+            start: Start::default(),
+        };
+        let mut raft_log = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
+        raft_log.era = era;
+        raft_log.write(Awaited::MemberId, &[], site);
+        raft_log
+    }
+
+    /// Opens the log from the disk; `None` if it can't be resumed, as when the replica is being removed.
+    pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
+        let (notes, head, entries) = read(log)?;
+        let mut raft_log = Self {
+            era: notes.era,
+            member_since_boot: notes.member_since_boot.min(site.incarnation),
+            lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
+            applied: notes.applied,
+            stored: notes.applied,
+            is_member: true,
+            clock: GroupClock::at(notes.time_ms, site.now.time),
+            ..Self::of(group, head, entries, site)?
+        };
+        raft_log.raft.unload(notes.applied, raft_log.head.start.at.index);
+        raft_log.tell_lack(site);
+        Some(raft_log)
+    }
+
+    fn of(group: GroupId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
+        let raft = raft_of(&head, entries, site)?;
+        Some(Self {
+            group,
+            era: 0,
+            member_since_boot: site.incarnation,
+            last: raft.last().index,
+            raft,
+            lack: None,
+            is_paused: false,
+            is_read: false,
+            is_fit: false,
+            reaches_all: true,
+            share: Share::default(),
+            unreadable: 0,
+            applied_records: 0,
+            reported_over_budget: false,
+            resumed_at: Time(0),
+            news: Vec::new(),
+            head,
+            applied: 0,
+            stored: 0,
+            discarded: VecDeque::new(),
+            is_member: false,
+            clock: GroupClock::at(0, site.now.time),
+            shared: 0,
+            awaited: FastMap::default(),
+            commits: VecDeque::new(),
+            written_at: site.now.time,
+            time_saved_at: site.now.time,
+            unannounced_since: Time::NEVER,
+        })
+    }
+
+    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the
+    /// descriptor's voters.
+    pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
+        let (term, vote) = (self.head.ballot.term + 1, None);
+        // A rescue takes the records as they are: there are no others.
+        (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
+        let content = Content::Voters(voters);
+        self.restart_raft(&[Entry { term, content }], site);
+    }
+
+    /// Takes a new member id, because the disk may have forgotten a vote or an entry. Log and records stay, and the new
+    /// id has promised nothing.
+    pub(crate) fn change_member_id(&mut self, site: &mut Site) {
+        (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
+        self.restart_raft(&[], site);
+    }
+
+    fn restart_raft(&mut self, more: &[Entry], site: &mut Site) {
+        let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
+        let entries = entries.chain(more).cloned().collect();
+        let unloaded = self.raft.unloaded();
+        self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
+        self.raft.unload(unloaded, self.head.start.at.index);
+        self.awaited.clear();
+        self.discarded.clear();
+        (self.is_member, self.shared) = (false, 0);
+        self.tell_lack(site);
+        self.write(Awaited::MemberId, more, site);
+    }
+
+    /// The bucket whose records the log changes.
+    pub(crate) fn bucket(&self) -> BucketId {
+        bucket_of(self.group)
+    }
+
+    pub(crate) fn member_id(&self) -> MemberId {
+        self.head.member_id
+    }
+
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_member
+    }
+
+    pub(crate) fn is_leading(&self) -> bool {
+        self.raft.leader() == Some(self.head.member_id)
+    }
+
+    /// True if another node has the records too.
+    pub(crate) fn has_others(&self) -> bool {
+        let voters = self.raft.voters();
+        voters.iter().any(|member_id| member_id.node != self.member_id().node)
+    }
+
+    pub(crate) fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    /// Reads of the store show all entries up to this one.
+    pub(crate) fn stored(&self) -> u64 {
+        self.stored
+    }
+
+    /// Reads of the store show no entry after this one.
+    pub(crate) fn touched(&self) -> u64 {
+        self.head.committed
+    }
+
+    /// The group's time. At a follower it is never ahead of the leader's.
+    pub(crate) fn time_ms(&self, now: Time) -> u64 {
+        self.clock.time_ms(now)
+    }
+
+    /// Runs an action on the Raft member, and carries out its effects. A quiescent member resumes first.
+    pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+        self.resume(site);
+        let mut effects = Vec::new();
+        let result = action(&mut self.raft, site.now.time, &mut effects);
+        self.perform(effects, site);
+        result
+    }
+
+    /// Ends quiescence, if the member is quiescent.
+    #[inline]
+    pub(crate) fn resume(&mut self, site: &mut Site) {
+        if self.raft.is_quiescent() {
+            let mut effects = Vec::new();
+            self.raft.resume(site.now.time, &mut effects);
+            self.resumed_at = site.now.time;
+            self.perform(effects, site);
+        }
+    }
+
+    pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
+        self.resume(site);
+        let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        if let raft::Rpc::Append(append) = &mut message.rpc
+            && self.share.for_entries().is_full(self.held().unstored)
+            && !active(Mutant::IgnoresBackpressure)
+        {
+            append.drop_entries();
+        }
+        self.raft.on_backpressure(from, header.is_full);
+        self.raft.on(site.now.time, message, &mut effects);
+        if self.raft.leader() == Some(from) && self.raft.term() == term {
+            // The group's time may always go back. It jumps forward only once this log ends in the leader's term: only
+            // then does the leader know all ttls in this log.
+            let is_level = self.raft.last().term == term;
+            let latest = if is_level {
+                TIME_MS_MAX
+            } else {
+                self.time_ms(site.now.time)
+            };
+            let keeps_own = active(Mutant::LogTimeIgnored)
+                || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
+            if !keeps_own {
+                self.clock = GroupClock::at(header.time_ms.min(latest), site.now.time);
+            }
+            self.shared = header.shared;
+            self.raft.on_held(header.held);
+        }
+        self.perform(effects, site);
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
+        for effect in effects {
+            match effect {
+                Effect::Save(save) => self.save(save, site),
+                // The addressee is a member id that this node had before it lost its disk.
+                Effect::Send(message) if message.to.node == site.id => {}
+                Effect::Send(message) => {
+                    let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
+                    send_about_group(&[to], self.group, message, site);
+                }
+                Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
+                    self.clock = GroupClock::at(site.now.wall.0, site.now.time)
+                }
+                Effect::Committed(_) | Effect::Leader(_) => {}
+                Effect::Confirmed(_) | Effect::Behind | Effect::Diverged | Effect::Replaced(_) => {
+                    self.news.push(effect)
+                }
+            }
+        }
+        if self.head.committed < self.raft.committed() {
+            self.unannounced_since = self.unannounced_since.min(site.now.time);
+        }
+    }
+
+    fn header(&mut self, site: &Site) -> Header {
+        self.reported_over_budget = self.is_over_budget();
+        Header {
+            era: self.era,
+            time_ms: self.time_ms(site.now.time),
+            held: self.raft.held(),
+            shared: self.raft.shared().unwrap_or(0),
+            is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
+            is_full: site.health.space == DiskSpace::Gone || self.reported_over_budget,
+        }
+    }
+
+    fn save(&mut self, save: Save, site: &mut Site) {
+        if let Some(start) = save.start {
+            (self.applied, self.head.committed) = (start.at.index, start.at.index);
+            self.commits.push_back((None, start.at.index));
+            self.head.start = start;
+        }
+        (self.head.ballot, self.last) = (save.ballot, save.after);
+        self.write(Awaited::Save(save.number), &save.entries, site);
+    }
+
+    /// When `apply_announced` or `advance` is due.
+    pub(crate) fn due(&self) -> Time {
+        if !self.is_member {
+            Time::NEVER
+        } else if self.owes_commit() {
+            self.written_at
+        } else {
+            let of_time = self.note_time_at().min(self.save_time_at());
+            self.raft.deadline().min(self.write_at()).min(of_time)
+        }
+    }
+
+    /// True if the last head has announced a batch that has not been sent to the store yet.
+    fn owes_commit(&self) -> bool {
+        self.applied < self.head.committed && !self.is_paused
+    }
+
+    /// Sends the announced batch to the store, if there is one.
+    pub(crate) fn apply_announced(&mut self, site: &mut Site) {
+        if self.is_member && self.owes_commit() {
+            self.apply(self.head.committed, site);
+        }
+    }
+
+    fn is_held_back(&self) -> bool {
+        self.is_paused || (self.is_read && !active(Mutant::StaleReadMeetsCommit))
+    }
+
+    /// Freezes the records for a stale read, until `end_read`. Returns false while an announced batch is not stored
+    /// yet, in which case the read must wait.
+    pub(crate) fn begin_read(&mut self, site: &mut Site) -> bool {
+        self.is_read = true;
+        self.apply_announced(site);
+        self.stored == self.head.committed
+    }
+
+    /// True if committed entries have waited too long to be applied, or take too much memory.
+    pub(crate) fn is_overdue(&self, now: Time) -> bool {
+        now >= self.write_at() || self.is_over_budget()
+    }
+
+    /// Ends a stale read. Entries that have waited long enough are applied before the next read begins.
+    pub(crate) fn end_read(&mut self, site: &mut Site) {
+        self.is_read = false;
+        if self.is_member && site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    fn write_at(&self) -> Time {
+        let since = if self.is_held_back() {
+            Time::NEVER
+        } else {
+            self.unannounced_since
+        };
+        since.plus_ms(APPLY_MS)
+    }
+
+    /// Acts on the timers that are due: Raft's own, saving the group's time, and applying entries.
+    pub(crate) fn advance(&mut self, site: &mut Site) {
+        if site.now.time >= self.save_time_at() {
+            self.save_time(site);
+        }
+        if site.now.time < self.due() {
+            return;
+        }
+        self.act(site, |raft, now, out| raft.on_time(now, out));
+        if site.now.time >= self.note_time_at() {
+            self.note_time(site);
+        }
+        if site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Applies the next batch of committed entries without the usual delay, because something waits for it.
+    pub(crate) fn apply_now(&mut self, site: &mut Site) {
+        self.apply_announced(site);
+        if self.applied < self.raft.committed() && !self.is_held_back() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Writes the head, and appends these entries to the log on disk. The head announces the next batch to apply.
+    fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
+        let (now, after) = (site.now.time, self.last);
+        self.last += entries.len() as u64;
+        let is_save = matches!(awaited, Awaited::Save(_));
+        let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
+        let upto = if is_gathering || self.is_held_back() {
+            self.applied
+        } else {
+            self.next_to_apply()
+        };
+        self.head.committed = self.head.committed.max(upto);
+        self.trim();
+        let notes = StoredHead {
+            head: self.head.to_bytes(),
+            member_since_boot: self.member_since_boot,
+            era: self.era,
+            applied: if active(Mutant::MarkerBeforeRecords) {
+                upto
+            } else {
+                self.applied
+            },
+            time_ms: self.time_ms(now),
+            lack: self.lack.clone(),
+        };
+        let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
+            group: self.group,
+            head: packed::to_bytes(VERSION, &notes),
+            snapshot: None,
+            start: self.head.start.at.index,
+            after,
+            entries: entries.iter().map(Entry::to_bytes).collect(),
+        })));
+        self.awaited.insert(token, awaited);
+        self.written_at = now;
+        // Clients wait for a save of entries, so applying the batch is left to the next tick. The disk works meanwhile.
+        if upto > self.applied && !is_save {
+            self.apply(upto, site);
+        }
+        if upto >= self.raft.committed() {
+            self.unannounced_since = Time::NEVER;
+        }
+        token
+    }
+
+    /// Handles a reply of the store; true if the request was made here.
+    pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let of_commit = self
+            .commits
+            .iter_mut()
+            .find_map(|commit| commit.0.take_if(|asked| *asked == token));
+        let Some(awaited) = self.awaited.remove(&token).or(of_commit.map(|_| Awaited::Nothing)) else {
+            return false;
+        };
+        if !is_done {
+            site.on_commit_failed();
+            return true;
+        }
+        while let Some((_, upto)) = self.commits.pop_front_if(|commit| commit.0.is_none()) {
+            self.stored = upto;
+        }
+        match awaited {
+            Awaited::MemberId => self.is_member = true,
+            Awaited::Save(number) => {
+                self.discarded.retain(|(save, _)| *save > number);
+                self.act(site, |raft, now, out| raft.on_saved(now, number, out));
+            }
+            Awaited::Nothing => {}
+        }
+        true
+    }
+}
+
+/// A leader addresses member id 0 when it does not know a node's member id, so no member gets that id.
+fn draw_member_id(site: &mut Site) -> MemberId {
+    let (node, number) = (site.id, site.random.next_u64() | 1);
+    let number = if active(Mutant::MemberIdReused) { 1 } else { number };
+    MemberId { node, number }
+}
+
+/// True if head and entries are as this release writes them.
+pub(crate) fn can_read(log: &GroupLog) -> bool {
+    read(log).is_some()
+}
+
+/// The last entry that is certainly applied to the records.
+pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
+    packed::from_bytes(VERSION, &log.head).map(|notes: StoredHead| notes.applied)
+}
+
+fn read(log: &GroupLog) -> Option<(StoredHead, Head, Vec<Entry>)> {
+    let notes: StoredHead = packed::from_bytes(VERSION, &log.head)?;
+    let head = Head::from_bytes(&notes.head)?;
+    let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
+    Some((notes, head, entries))
+}
+
+fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
+    let stored = Stored {
+        ballot: head.ballot,
+        start: head.start.clone(),
+        entries,
+        applied: head.committed,
+        copying: None,
+    };
+    Raft::new(head.member_id, stored, site.random.next_u64(), site.now.time)
+}

@@ -1,0 +1,22 @@
+//! What the node's configuration and condition mean for all of its groups.
+
+use torc_txn::Languages;
+
+use crate::consistent::budget::Budget;
+
+/// How many steps a group's jobs may take in one turn of the node: one or two milliseconds of work.
+pub(crate) const TURN_STEPS: usize = 1_000;
+
+/// Node-wide settings and conditions that apply to every group.
+#[derive(Debug)]
+pub struct Settings {
+    /// The command languages that this node can run.
+    pub languages: Languages,
+    pub budget: Budget,
+    /// A split bucket's group is split above this size, and much sooner while its bucket has few groups.
+    pub group_bytes_max: u64,
+    /// The node is about to stop.
+    pub is_leaving: bool,
+    /// The store is discarding a damaged file, and might remove records that a snapshot transfer writes meanwhile.
+    pub is_discarding: bool,
+}

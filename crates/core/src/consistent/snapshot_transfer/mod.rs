@@ -1,0 +1,494 @@
+//! Snapshot transfer: a member pulls the records that it lacks from other members, page by page, and serves their
+//! pulls.
+//!
+//! The member pauses applying entries, and requests a page that reflects at least those that it has applied. The page
+//! replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it
+//! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
+//! entries, since its log is intact.
+
+mod digests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_txn::Progress;
+
+use crate::base::features;
+use crate::base::id::{NodeId, Token};
+use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::consistent::raft_log::RaftLog;
+use crate::consistent::records;
+use crate::consistent::sending::send_about_group;
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
+use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
+use crate::protocol::work::Work;
+use crate::raft::Lag;
+use crate::site::Site;
+use crate::site::background::{microseconds_at, page_at};
+
+/// A page that has not arrived after this many milliseconds is requested from another member.
+const LOST_MS: u64 = 2_000;
+/// The pause after an attempt that failed, in milliseconds.
+const RETRY_MS: u64 = 100;
+/// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
+const OVER_BUDGET_MS: u64 = 20;
+/// The source delays a pull by at most this many milliseconds to keep its pace, since the pulling member applies no
+/// entries meanwhile.
+const PULL_WAIT_MS_MAX: u64 = 250;
+/// For pacing, the bytes of records that were only compared, not sent, are divided by this.
+const EQUAL_SHARE: u64 = 8;
+/// The most records of a page. Pages grow to this size to keep up with busy writers.
+const PAGE_RECORDS_MAX: u32 = 8 * STEP_RECORDS_MAX;
+
+/// The progress of the next page.
+#[derive(Debug)]
+enum State {
+    Resting {
+        until: Time,
+    },
+    /// The member reads its own records in the page's range, to send their [`digests`].
+    Reading(Token),
+    Asked {
+        source: NodeId,
+        nonce: u64,
+        asked_at: Time,
+        until: Time,
+        own: Vec<(Bytes, Bytes)>,
+    },
+    /// The page has arrived. Once the store shows all applied entries, the member reads its own records to see which
+    /// must change.
+    Comparing {
+        page: Pulled,
+        /// The first `sent` records of the page came from the source. The rest are the member's own, whose digests
+        /// matched.
+        sent: usize,
+        token: Option<Token>,
+    },
+    /// The page is being committed to the store. The next one is requested afterwards, and not before `rest_until`.
+    Writing {
+        token: Token,
+        rest_until: Time,
+        bytes: u64,
+    },
+}
+
+/// A pull that this member serves for another.
+#[derive(Debug)]
+struct ServedPull {
+    pull: Pull,
+    digests: Bytes,
+    /// The pull is delayed until then, to keep this node's pace.
+    due: Option<Time>,
+    /// The scan and when it began.
+    reading: Option<(Token, Time)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SnapshotTransfer {
+    state: State,
+    /// Attempts that failed. Each moves on to the next voter.
+    failures: usize,
+    pulls: BTreeMap<NodeId, ServedPull>,
+    /// When the last page was read, and [`RaftLog::applied_records`] then.
+    last_read: Option<(Time, u64)>,
+    page_began_at: Time,
+    progress: Progress,
+}
+
+impl SnapshotTransfer {
+    /// Starts with no page under way, and lets the log apply entries again.
+    pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
+        raft_log.is_paused = false;
+        Self {
+            state: State::Resting { until: Time(0) },
+            failures: 0,
+            pulls: BTreeMap::new(),
+            last_read: None,
+            page_began_at: Time(0),
+            progress: Progress::default(),
+        }
+    }
+
+    /// Starts over, because the lacking range has changed. A page that is being written is still awaited, since reads
+    /// may not show it.
+    pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
+        let before = std::mem::replace(self, Self::new(raft_log));
+        if matches!(before.state, State::Writing { .. }) {
+            self.state = before.state;
+        }
+    }
+
+    /// Serves the pulls of other members, and takes the next step of this member's own transfer, if it lacks records.
+    pub(crate) fn advance(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
+        self.serve_pulls(raft_log, site);
+        let Some(lack) = &raft_log.lack else { return };
+        match &mut self.state {
+            State::Resting { .. } if lack.next >= lack.end => {
+                if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
+                    raft_log.end_lack(site);
+                }
+            }
+            State::Resting { until } if *until <= site.now.time => self.begin_page(raft_log, site),
+            State::Asked { until, .. } if *until <= site.now.time => self.retry(raft_log, site),
+            State::Comparing {
+                page,
+                token: token @ None,
+                ..
+            } if raft_log.stored() == raft_log.applied() => {
+                let range = (lack.next.clone(), page.end.clone());
+                let records = page
+                    .records
+                    .len()
+                    .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
+                *token = Some(records::scan(raft_log.bucket(), range, 2 * records as u32, site));
+            }
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
+            State::Reading(_) | State::Writing { .. } => {}
+        }
+    }
+
+    /// The memory that the next page takes, or may take.
+    pub(crate) fn bytes(&self) -> u64 {
+        match self.state {
+            State::Resting { .. } => 0,
+            State::Asked { ref own, .. } if !own.is_empty() => 2 * PULL_BYTES_MAX as u64,
+            State::Reading(_) | State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
+            State::Writing { bytes, .. } => bytes,
+        }
+    }
+
+    /// About how many records this member has yet to get.
+    pub(crate) fn records_left(&self, raft_log: &RaftLog) -> u64 {
+        let lack = raft_log.lack.as_ref().filter(|lack| lack.next < lack.end);
+        lack.map_or(0, |_| self.progress.records_left().max(1))
+    }
+
+    /// When `advance` is due.
+    pub(crate) fn due(&self, raft_log: &RaftLog) -> Time {
+        let needs_pages = raft_log.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
+        let own = match self.state {
+            State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
+            _ => Time::NEVER,
+        };
+        self.pulls.values().filter_map(|served| served.due).fold(own, Time::min)
+    }
+
+    fn begin_page(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
+        // A page counts against the pace only after it has come, so groups with a single page would never wait. A
+        // transfer therefore waits before its first page while the node is far over its pace. A few long transfers can
+        // keep it so for hours, so one new transfer may begin every `LOST_MS` all the same.
+        let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
+        let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
+        let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
+        if !raft_log.share.for_pages().admits(0) || must_wait {
+            let until = now.plus_ms(OVER_BUDGET_MS);
+            self.state = State::Resting { until };
+            return;
+        }
+        raft_log.apply_now(site);
+        if raft_log.applied() < raft_log.raft.committed() {
+            return;
+        }
+        self.page_began_at = now;
+        if is_first {
+            site.snapshot_began_at = now;
+        }
+        let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
+        match raft_log.lack.as_ref().filter(|_| may_compare) {
+            Some(lack) => {
+                let range = (lack.next.clone(), lack.end.clone());
+                let records_max = page_records(&mut self.last_read, raft_log, site);
+                self.state = State::Reading(records::scan(raft_log.bucket(), range, records_max, site));
+            }
+            None => self.ask(None, raft_log, site),
+        }
+    }
+
+    /// Requests the next page from a voter. `own` has the member's own records in that range, however old, for the
+    /// digests.
+    fn ask(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
+        let own = own.filter(|page| !page.records.is_empty());
+        let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
+        let voters = raft_log.raft.voters().iter().map(|member_id| member_id.node);
+        let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
+        let can_pull = !sources.is_empty() && site.health.space != DiskSpace::Gone;
+        let Some(lack) = raft_log.lack.as_ref().filter(|_| can_pull) else {
+            return self.retry(raft_log, site);
+        };
+        let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
+        let pull = Pull {
+            era: raft_log.era,
+            nonce,
+            start: lack.next.clone(),
+            end: own_end.unwrap_or_else(|| lack.end.clone()),
+            at_least: raft_log.applied(),
+        };
+        let message = match own.is_empty() {
+            true => GroupMessage::Pull(pull),
+            false => GroupMessage::Compare(pull, digests::of(nonce, &own)),
+        };
+        let source = sources[self.failures % sources.len()];
+        send_about_group(&[source], raft_log.group, message, site);
+        raft_log.is_paused = !active(Mutant::AppliesDuringPull);
+        self.state = State::Asked {
+            source,
+            nonce,
+            asked_at: site.now.time,
+            until,
+            own,
+        };
+    }
+
+    /// Extends the timeout of a recent pull while the link from its source lags: the page may be what is still
+    /// arriving.
+    pub(crate) fn on_lag(&mut self, node: NodeId, lag: Lag, now: Time) {
+        if let State::Asked {
+            source,
+            asked_at,
+            until,
+            ..
+        } = &mut self.state
+            && *source == node
+            && matches!(lag, Lag::Inbound { excuses_since } if *asked_at >= excuses_since)
+            && !active(Mutant::SlowPageGivenUp)
+        {
+            *until = now.plus_ms(LOST_MS);
+        }
+    }
+
+    fn retry(&mut self, raft_log: &mut RaftLog, site: &Site) {
+        self.failures += 1;
+        let until = site.now.time.plus_ms(RETRY_MS);
+        (self.state, raft_log.is_paused) = (State::Resting { until }, false);
+    }
+
+    /// Another member requests a page. Records that this one lacks are never sent.
+    pub(crate) fn on_pull(
+        &mut self,
+        from: NodeId,
+        mut pull: Pull,
+        digests: Bytes,
+        raft_log: &RaftLog,
+        site: &mut Site,
+    ) {
+        if let Some(lack) = raft_log
+            .lack
+            .as_ref()
+            .filter(|lack| pull.start < lack.end && !active(Mutant::GivesWhatItLacks))
+        {
+            pull.end = pull.end.min(lack.start.clone());
+        }
+        let (first, end) = records::bounds(raft_log.bucket());
+        let is_valid = first <= pull.start
+            && pull.start < pull.end
+            && pull.end <= end
+            && is_short(&pull.start)
+            && is_short(&pull.end)
+            && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
+        let is_reading = self.pulls.get(&from).is_some_and(|served| served.reading.is_some());
+        if is_valid && pull.era == raft_log.era && !is_reading {
+            let served = ServedPull {
+                pull,
+                digests,
+                due: Some(site.snapshots_given_until).filter(|_| !active(Mutant::SnapshotSourceNotSpared)),
+                reading: None,
+            };
+            self.pulls.insert(from, served);
+        } else {
+            send_about_group(&[from], raft_log.group, GroupMessage::Pulled(pull.nonce, None), site);
+        }
+    }
+
+    fn serve_pulls(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
+        let now = site.now.time;
+        for served in self.pulls.values_mut() {
+            served.due.take_if(|due| *due <= now);
+            if served.due.is_some() || served.reading.is_some() {
+                continue;
+            }
+            let ServedPull {
+                pull, digests, reading, ..
+            } = served;
+            if raft_log.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
+                let range = (pull.start.clone(), pull.end.clone());
+                // The pulling member has cut the range to fit its digests, so the page must be able to hold as many
+                // records.
+                let records_max = page_records(&mut self.last_read, raft_log, site);
+                let records_max = records_max.max(digests.len() as u32 / 8);
+                *reading = Some((records::scan(raft_log.bucket(), range, records_max, site), now));
+            } else if (raft_log.applied() + 1..=raft_log.raft.committed()).contains(&pull.at_least) {
+                raft_log.apply_now(site);
+            }
+        }
+    }
+
+    /// Takes a page, or a refusal. `bits` marks the member's own records that the source left out because they are
+    /// equal.
+    pub(crate) fn on_pulled(
+        &mut self,
+        answered: u64,
+        page: Option<Pulled>,
+        bits: &[u8],
+        raft_log: &mut RaftLog,
+        site: &Site,
+    ) {
+        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &raft_log.lack) else {
+            return;
+        };
+        match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
+            _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
+            Some(mut page) => {
+                let sent = page.records.len();
+                page.records.extend(digests::known(std::mem::take(own), bits));
+                // The member's own records follow those that were sent, but the estimate of progress must see the root
+                // record before any key.
+                let mut in_order = Vec::from_iter(&page.records);
+                in_order.sort_by_key(|(name, _)| name);
+                (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
+                self.state = State::Comparing {
+                    page,
+                    sent,
+                    token: None,
+                };
+            }
+            None => self.retry(raft_log, site),
+        }
+    }
+
+    /// Handles a reply of the store, or returns it if the request was not made here.
+    pub(crate) fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        raft_log: &mut RaftLog,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
+        let is_read = |served: &ServedPull| served.reading.is_some_and(|(asked, _)| asked == token);
+        if let Some((to, served)) = self.pulls.extract_if(.., |_, served| is_read(served)).next() {
+            let ServedPull {
+                pull, digests, reading, ..
+            } = served;
+            // Damaged records of the only replica are lost. The rest must still be replicated.
+            let is_given = |page: &ScanPage| page.damaged.is_empty() || !raft_log.has_others();
+            let page = records::checked_page_in(reply, site).filter(is_given);
+            page.iter()
+                .flat_map(|page| &page.damaged)
+                .for_each(|key| site.note_only_copy_replaced(key));
+            let page = page.map(|page| Pulled {
+                records: records::of_page(&page),
+                end: page.next.unwrap_or(pull.end),
+                at_most: raft_log.touched(),
+            });
+            if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
+                pay_for_serving(length_of(&page.records), began_at, site);
+            }
+            let message = match page {
+                Some(mut page) if !digests.is_empty() => {
+                    let bits = digests::remove_known(pull.nonce, &digests, &mut page.records);
+                    GroupMessage::Compared(pull.nonce, page, bits)
+                }
+                page => GroupMessage::Pulled(pull.nonce, page),
+            };
+            send_about_group(&[to], raft_log.group, message, site);
+            return None;
+        }
+        match &self.state {
+            State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), raft_log, site),
+            State::Comparing {
+                page,
+                sent,
+                token: asked,
+            } if *asked == Some(token) => match records::page_in(reply, site) {
+                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, raft_log, site),
+                None => self.retry(raft_log, site),
+            },
+            State::Writing {
+                token: asked,
+                rest_until,
+                ..
+            } if *asked == token => {
+                if reply != StoreReply::Done {
+                    site.on_commit_failed();
+                }
+                self.state = State::Resting { until: *rest_until };
+            }
+            _ => return Some(reply),
+        }
+        None
+    }
+}
+
+/// Counts a served page against this node's pace. All groups share the rate that the node's clients leave; an
+/// operator's ceiling applies only at the member that pulls. No pull waits longer than [`PULL_WAIT_MS_MAX`], so each
+/// group gets a page in that time, even beyond the rate.
+fn pay_for_serving(bytes: u64, began_at: Time, site: &mut Site) {
+    let pause_us = microseconds_at(site.background.transfers.share(), bytes);
+    let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
+    site.snapshots_given_until = until.min(site.now.time.plus_ms(PULL_WAIT_MS_MAX));
+}
+
+fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
+    records
+        .iter()
+        .map(|(name, value)| (name.len() + value.len()) as u64)
+        .sum()
+}
+
+/// How many records the next page has: normally as many as the clients can bear. But each page waits behind the
+/// clients' entries, so enough writers would outrun the transfer. A page therefore has at least twice as many records
+/// as were applied since the last page, if that was recent.
+fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &Site) -> u32 {
+    let last = last_read.replace((site.now.time, raft_log.applied_records));
+    let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
+    let applied = recent.map_or(0, |(_, before)| raft_log.applied_records - before);
+    let (bearable, _) = page_at(site.background.transfers.share(), STEP_RECORDS_MAX, PULL_BYTES_MAX);
+    // A member of release 0.3.0 refuses the digests of a longer page.
+    let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
+    let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
+    (2 * applied).clamp(bearable.into(), records_max.into()) as u32
+}
+
+/// True if the store accepts a range bound of this length.
+fn is_short(bound: &[u8]) -> bool {
+    bound.len() <= RecordKey::BYTES_MAX
+}
+
+/// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
+fn replace(
+    own: ScanPage,
+    (page, sent): (&Pulled, usize),
+    began_at: Time,
+    raft_log: &mut RaftLog,
+    site: &mut Site,
+) -> State {
+    let bucket = raft_log.bucket();
+    let lack = raft_log.lack.as_mut().expect("a page was asked for");
+    let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+    let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
+    let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
+    for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
+        changes.insert(records::key_of(bucket, name), Some(value.clone()));
+    }
+    changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
+    for (key, record) in own.records.into_iter().filter(|_| !active(Mutant::NotEmptied)) {
+        if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
+            changes.remove(&key);
+        }
+    }
+    (lack.next, lack.upto, raft_log.is_paused) = (range.end, lack.upto.max(page.at_most), false);
+    site.stats.copied_bytes += bytes;
+    let pause_us = site
+        .background
+        .pace(Work::Transfers)
+        .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
+    let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
+    site.snapshots_paid_until = until;
+    State::Writing {
+        token: records::commit(changes, true, site),
+        rest_until: until,
+        bytes,
+    }
+}
