@@ -6,12 +6,12 @@ use std::path::Path;
 
 use torc_core::model::storage::{BootState, Direction, StoreError};
 
-use crate::error::OpenError;
-use crate::meta::{self, Facts};
-use crate::raft_logs::Groups;
-use crate::scan::Scan;
-use crate::shared::Shared;
-use crate::wal::Writer;
+use crate::api::error::OpenError;
+use crate::commit::raft_logs::Groups;
+use crate::commit::writer::Writer;
+use crate::metadata::{self, Facts};
+use crate::reads::scan::Scan;
+use crate::shared::state::Shared;
 
 /// Reads the node's metadata, counts this boot and removes the clean-shutdown marker.
 pub(crate) fn boot(
@@ -37,7 +37,7 @@ pub(crate) fn boot(
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
     let (mut facts, mut is_sound) = (Facts::default(), true);
-    Scan::new(meta::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
+    Scan::new(metadata::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
         is_sound = value.is_none_or(|value| facts.read(name, value).is_some());
         is_sound
     })?;

@@ -12,9 +12,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
-use crate::error::OpenError;
-use crate::options::StoreOptions;
-use crate::wal::Salt;
+use crate::api::error::OpenError;
+use crate::api::options::StoreOptions;
+use crate::disk::files::open;
+use crate::wal::format::Salt;
 
 /// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's
 /// log.
@@ -158,12 +159,6 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
 pub(crate) fn next_aside(dir: &Path) -> PathBuf {
     let mut places = (1_u32..).map(|number| dir.join(format!("damaged-{number}")));
     places.find(|aside| !aside.exists()).expect("not all numbers are taken")
-}
-
-/// Opens a file to read and write it, and makes it if it is not there.
-pub(crate) fn open(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    options.create(true).truncate(false).read(true).write(true).open(path)
 }
 
 pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {

@@ -8,43 +8,30 @@
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
 #![warn(unreachable_pub)]
+
+mod api;
+mod base;
 mod boot;
-mod cache;
-mod direct_io;
+mod commit;
+mod damage;
 mod directory;
-mod error;
-mod flusher;
-mod garbage;
-mod health;
-mod loads;
+mod disk;
+mod maintenance;
 mod memory;
-mod memtable;
-mod meta;
-mod options;
-mod pace;
-mod page_cache;
-mod priority;
-mod prober;
-mod raft_logs;
-mod read_ahead;
-mod read_errors;
-mod readers;
-mod salvage;
-mod scan;
-mod scrub;
+mod metadata;
+mod reads;
 mod shared;
-mod shrink;
-mod stats;
 mod store;
 mod tables;
-mod unflushed;
 mod wal;
 
+pub use api::completions::Completions;
+pub use api::error::OpenError;
+pub use api::options::{Budget, FsyncFault, StoreOptions};
+pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
+pub use base::priority::give_way;
+pub use damage::salvage::salvage;
 pub use directory::{FORMAT, check, format_of, set_aside};
-pub use error::OpenError;
-pub use options::{Budget, FsyncFault, StoreOptions};
-pub use priority::give_way;
-pub use salvage::salvage;
-pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
-pub use store::{Completions, Opened, Store};
-pub use tables::{OPEN_FILES_MAX, is_guarded};
+pub use store::{Opened, Store};
+pub use tables::error::is_guarded;
+pub use tables::trees::OPEN_FILES_MAX;

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
 use torc_core::base::id::Token;
@@ -12,30 +12,33 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply,
-    Write,
+    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply, Write,
 };
 
+use crate::api::completions::Completions;
+use crate::api::error::OpenError;
+use crate::api::options::{Budget, Faults, StoreOptions};
+use crate::api::stats::StoreStats;
+use crate::base::lock::lock;
+use crate::base::priority::give_way;
 use crate::boot::boot;
-use crate::cache::RecordCache;
+use crate::commit::raft_logs::{FLUSHED, Groups};
+use crate::commit::writer::Writer;
+use crate::damage::prober::probe;
+use crate::damage::scrub::Scrubber;
 use crate::directory::{Directory, log_dir, tables_dir};
-use crate::error::OpenError;
-use crate::flusher;
-use crate::health::watch;
-use crate::loads::{self, InlineLoads, Loads, Others};
-use crate::memory::MemoryRecords;
-use crate::meta;
-use crate::options::{Budget, Faults, StoreOptions};
-use crate::page_cache::Wait;
-use crate::priority::give_way;
-use crate::prober::probe;
-use crate::raft_logs::{FLUSHED, Groups};
-use crate::scan::Scan;
-use crate::shared::{Shared, lock};
-use crate::stats::StoreStats;
-use crate::tables::Tables;
-use crate::unflushed::Part;
-use crate::wal::{self, Writer};
+use crate::disk::page_cache::Wait;
+use crate::maintenance::health::watch;
+use crate::maintenance::{compaction, flush};
+use crate::memory::buckets::MemoryRecords;
+use crate::memory::record_cache::RecordCache;
+use crate::metadata;
+use crate::reads::loads::{self, InlineLoads, Loads, Others};
+use crate::reads::scan::Scan;
+use crate::shared::state::Shared;
+use crate::tables::trees::Tables;
+use crate::wal::recovery::recover;
+use crate::wal::unflushed::Part;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
 /// hops.
@@ -45,16 +48,6 @@ const ON_THE_SPOT_RECORDS: u32 = 64;
 const PREFETCHED_WRITES: usize = 32;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
-
-/// Where answers go; called from the store's threads.
-pub trait Completions: Send + Sync + 'static {
-    /// Answers to operations for which [`Store::submit`] returned `None`, a whole batch at once. Whatever is left in
-    /// `batch` is dropped. The store's internal notifications come this way too, so [`Store::answered`] must see them
-    /// all, in order.
-    fn stored(&self, batch: &mut Vec<(Token, StoreReply)>);
-    /// The store's health has changed.
-    fn health(&self, health: StoreHealth);
-}
 
 /// An open store and what it found.
 pub struct Opened {
@@ -66,6 +59,8 @@ pub struct Opened {
 /// An open store. Used by one thread.
 pub struct Store {
     shared: Arc<Shared>,
+    /// The state of the current scrub pass. Only the scrub's thread locks it.
+    scrubber: Arc<Mutex<Scrubber>>,
     groups: Groups,
     cache: RecordCache,
     loads: Loads,
@@ -94,7 +89,7 @@ impl Store {
         let dir = &options.dir;
         let directory = Directory::claim(&options)?;
         let budget = Budget::split(options.memory_bytes_max);
-        let found = wal::recover(&log_dir(dir), directory.salt)?;
+        let found = recover(&log_dir(dir), directory.salt)?;
         let tables_dir = tables_dir(dir);
         let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {
@@ -102,7 +97,7 @@ impl Store {
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let shared = Arc::new(Shared::new(found.log, tables, completions));
-        let ((flusher, parts), mut groups) = (channel(), found.groups);
+        let ((flusher, parts), mut groups) = (channel(), Groups::new(found.raft_items));
         lock(&shared.unflushed).flusher = Some(flusher);
         for part in found.segments {
             lock(&shared.unflushed).begin(part);
@@ -113,6 +108,7 @@ impl Store {
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
             shared,
+            scrubber: Arc::default(),
             groups,
             cache: RecordCache::new(budget.record_cache),
             loads: Loads::default(),
@@ -136,14 +132,14 @@ impl Store {
 
     fn begin_threads(&mut self, options: StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
         let (to_merger, flushed) = channel();
-        self.spawn("torc-flusher", move |shared| flusher::flush(shared, &parts, &to_merger))?;
-        self.spawn("torc-merger", move |shared| flusher::merge(shared, &flushed))?;
+        self.spawn("torc-flusher", move |shared| flush::flush(shared, &parts, &to_merger))?;
+        self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
         self.spawn("torc-prober", probe)?;
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
-        self.spawn("torc-read-ahead", |shared| shared.read_ahead.helper.run(shared))?;
+        self.spawn("torc-read-ahead", |shared| shared.read_ahead_helper.run(shared))?;
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
         self.spawn("torc-background", |shared| {
             give_way();
@@ -227,7 +223,7 @@ impl Store {
                 is_cold,
             } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
-                let fact = meta::stored(&meta);
+                let fact = metadata::stored(&meta);
                 let must_sync = !matches!(meta, Meta::ClockMark(_));
                 self.shared.queue.push(token, must_sync, |batch| fact.write(batch));
                 None
@@ -238,8 +234,9 @@ impl Store {
             }
             StoreOp::ReadLog { group, after, upto } => Some(self.groups.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
+                let scrubber = Arc::clone(&self.scrubber);
                 self.shared.checker.push(token, move |shared| {
-                    let part = lock(&shared.scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
+                    let part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
                 None
@@ -263,7 +260,7 @@ impl Store {
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
-            let fact = meta::stored_marker(&marker, trees);
+            let fact = metadata::stored_marker(&marker, trees);
             let written = writer.write_now(|batch| fact.write(batch));
             written.map_err(|_| StoreError::OutOfService)?;
         }
@@ -328,7 +325,7 @@ impl Store {
                     None => batch.remove(write.key.as_bytes()),
                 };
                 if write.key.is_partition_head() {
-                    meta::stored_head(write).write(batch);
+                    metadata::stored_head(write).write(batch);
                 }
             }
         });
@@ -445,7 +442,7 @@ impl Store {
     fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();
-        self.shared.read_ahead.helper.close();
+        self.shared.read_ahead_helper.close();
         self.shared.reader.close();
         self.shared.background.close();
         self.shared.checker.close();

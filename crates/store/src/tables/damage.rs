@@ -15,12 +15,14 @@ use lsm_tree::{AbstractTree, AnyTree, KeyRange};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Corruption, StoreError};
 
-use super::error::{guard, is_lost};
-use super::runs::Among;
-use super::{Item, NEWEST, Tables, flush, merge};
-use crate::meta;
-use crate::page_cache::Wait;
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::metadata;
+use crate::tables::error::{guard, is_lost};
+use crate::tables::lookup::NEWEST;
+use crate::tables::runs::Among;
+use crate::tables::trees::Tables;
+use crate::tables::writes::{Item, flush, merge};
 
 /// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
 const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
@@ -82,7 +84,7 @@ impl Tables {
         });
         let mut items = items.peekable();
         // No record has this name. A table that reaches up to it does not lie between the two, and stays.
-        let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
+        let beyond = Bytes::from([&last.max(&metadata::range().start)[..], &[0]].concat());
         while items.peek().is_some() {
             let mut bytes = 0;
             let table = std::iter::from_fn(|| {

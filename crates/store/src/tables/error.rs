@@ -14,14 +14,11 @@ use std::path::Path;
 use lsm_tree::Error;
 use torc_core::model::storage::StoreError;
 
-use crate::error::OpenError;
+use crate::api::error::OpenError;
+use crate::disk::errors::damaged;
 
 /// What `lsm-tree` panics with if a record points to a file of values that the manifest does not have.
 const VALUE_IS_GONE: &str = "did not match any blob";
-
-pub(crate) fn damaged(what: impl Display) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("a table is damaged: {what}"))
-}
 
 pub(super) fn unusable(why: impl Display) -> io::Error {
     io::Error::other(format!("the tables can't be used: {why}"))

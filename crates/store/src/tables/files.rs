@@ -1,19 +1,18 @@
 //! Table files: their list, and their size on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use itertools::Itertools;
 use lsm_tree::AbstractTree;
 
-use super::error::guard;
-use super::{Tables, Tree, trash};
+use crate::tables::error::guard;
+use crate::tables::folders::FOLDERS;
+use crate::tables::trash;
+use crate::tables::tree::Tree;
+use crate::tables::trees::Tables;
 
-/// Where a tree keeps its tables, and its separated values.
-pub(super) const FOLDERS: [&str; 2] = ["tables", "blobs"];
 /// Files with separated values come after tables, and those of facts after all others.
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
@@ -51,14 +50,6 @@ impl Tables {
     pub(crate) fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }
-}
-
-/// The numbers that the files in `folder` have for their names.
-pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
-    let entries = std::fs::read_dir(folder)?;
-    entries
-        .filter_map_ok(|entry| entry.file_name().to_str()?.parse().ok())
-        .collect()
 }
 
 fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {

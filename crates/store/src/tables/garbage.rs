@@ -2,22 +2,24 @@
 //! themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up
 //! in the older ones.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use lsm_tree::AbstractTree;
 use lsm_tree::compaction::PullDown;
-use lsm_tree::{AbstractTree, TableId};
 
-use super::error::guard;
-use super::lookup::TableReader;
-use super::runs::Current;
-use super::space::{index_of, rest_fits};
-use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
-use crate::page_cache::Wait;
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::tables::blob_pointer;
+use crate::tables::error::guard;
+use crate::tables::lookup::{NEWEST, TableReader};
+use crate::tables::runs::Current;
+use crate::tables::space::{index_of, rest_fits};
+use crate::tables::tree::{BLOCK_BYTES, Tree};
+use crate::tables::trees::{Kind, Tables};
+use crate::tables::writes::merge_by;
 
 /// An entry costs a merge or a scan about as much time as this many bytes do.
 const ENTRY_BYTES: u64 = 64;
@@ -52,15 +54,6 @@ impl Garbage {
     pub(crate) fn is_worth_a_range(&self) -> bool {
         self.bytes - self.values_bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / (2 * GARBAGE_PART_MIN))
     }
-}
-
-/// What is known of a tree's garbage.
-#[derive(Default)]
-pub(super) struct Survey {
-    /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
-    replaced: BTreeMap<TableId, u64>,
-    /// Garbage in files of values that has too little of each file to be removed.
-    values_left: u64,
 }
 
 impl Tables {
@@ -168,7 +161,7 @@ fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
 fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
     let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
     found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
-        let separated = values::place_of(&found).map_or(0, |place| place.bytes);
+        let separated = blob_pointer::place_of(&found).map_or(0, |place| place.bytes);
         ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
     })
 }
@@ -176,10 +169,17 @@ fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use tempfile::TempDir;
 
     use super::*;
-    use crate::shared::tests::new_log;
-    use crate::tables::RUNS_MAX;
+    use crate::base::testing::directory;
+    use crate::tables::tree::RUNS_MAX;
+
+    fn new_tables() -> (TempDir, Tables) {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        (dir, tables)
+    }
 
     /// Values can't be compressed. A length of 0 removes.
     fn write(tables: &Tables, numbers: impl Iterator<Item = u32>, length: usize) {
@@ -199,8 +199,8 @@ mod tests {
 
     #[test]
     fn tables_are_written_anew_only_for_a_fifth_of_garbage_and_only_once() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..40_000, 1_000);
         write(tables, 0..5_000, 0);
         assert!(!is_worth_a_merge(tables), "more than the least, and an eighth");
@@ -218,8 +218,8 @@ mod tests {
 
     #[test]
     fn files_of_values_shrink_once_a_quarter_is_garbage_and_less_asks_for_no_merge_again() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..400, 100_000);
         for (replaced, left_mb) in [(0..80, 40), (80..200, 20), (200..400, 0)] {
             write(tables, replaced, 1);
@@ -232,16 +232,16 @@ mod tests {
 
     #[test]
     fn a_merge_for_garbage_gives_way_when_commits_wait() {
-        let (_dir, shared, _writer) = new_log();
-        (0..RUNS_MAX).for_each(|_| write(&shared.tables, 0..2, 1));
-        assert!(!shared.tables.compact(Kind::Records, 1 << 30).expect("stopped"));
-        assert!(shared.tables.merge().expect("merged"));
+        let (_dir, tables) = new_tables();
+        (0..RUNS_MAX).for_each(|_| write(&tables, 0..2, 1));
+        assert!(!tables.compact(Kind::Records, 1 << 30).expect("stopped"));
+        assert!(tables.merge().expect("merged"));
     }
 
     #[test]
     fn names_that_no_table_holds_leave_no_tombstones() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..1_000, 1);
         write(tables, 0..50_000, 0);
         let tombstones = tables.records.read().tree.tombstone_count();

@@ -10,8 +10,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
 
-use super::space::FILE_BYTES;
-use super::{Tables, Tree, merge};
+use crate::tables::tree::Tree;
+use crate::tables::trees::Tables;
+use crate::tables::writes::merge;
 
 /// The highest level between the first and the last may hold this many tables. `lsm-tree` merges level 0 when that has
 /// as many.
@@ -25,38 +26,6 @@ const WHOLE_TABLES_MAX: u64 = 8;
 /// A merge of a range reads at most 50 tables of the size that it writes. Tombstones are short, so one table of them
 /// may cover more. Then larger tables are written.
 const RANGE_TABLE_FACTORS: [u64; 2] = [1, 4];
-/// Merged tables grow to at most this many times their least size.
-const TABLE_FACTOR_MAX: u64 = 16;
-
-/// How large merged tables are. `lsm-tree` compares all tables of a level with one another for each merge, and scans
-/// wait meanwhile. So a large tree gets larger tables instead of more.
-#[derive(Clone, Copy)]
-pub(super) struct TableSizes {
-    least_bytes: u64,
-    /// Their size doubles when a tree would have more.
-    count_max: u64,
-}
-
-impl Default for TableSizes {
-    fn default() -> Self {
-        Self {
-            least_bytes: FILE_BYTES,
-            count_max: 4_096,
-        }
-    }
-}
-
-impl TableSizes {
-    /// A merge reads at most 50 tables of the size that it writes. So in a tree that has shrunk, the size stays at a
-    /// quarter of the largest table until that is gone.
-    fn of(self, tree_bytes: u64, largest_bytes: u64) -> u64 {
-        let for_count = tree_bytes
-            .div_ceil(self.count_max * self.least_bytes)
-            .next_power_of_two();
-        let for_largest = 1 << (largest_bytes / self.least_bytes / 4).max(1).ilog2();
-        self.least_bytes * for_count.max(for_largest).min(TABLE_FACTOR_MAX)
-    }
-}
 
 impl Tree {
     /// The size of the tables that a merge writes now.
@@ -152,9 +121,10 @@ mod tests {
     use twox_hash::XxHash3_64;
 
     use super::*;
-    use crate::page_cache::Wait;
-    use crate::shared::tests::directory;
-    use crate::tables::{NEWEST, merge_by};
+    use crate::base::testing::directory;
+    use crate::disk::page_cache::Wait;
+    use crate::tables::lookup::NEWEST;
+    use crate::tables::writes::merge_by;
 
     const TABLE_BYTES: u64 = 16 << 10;
     /// The names of one flush: about a table.
@@ -205,17 +175,6 @@ mod tests {
         assert_eq!(allowed(&[90, 0, 900, 12_500]), [500, 2_500, 100_000]);
         assert_eq!(allowed(&[0, 90, 900, 50_000]), [1_000, 10_000]);
         assert_eq!(allowed(&[0, 90, 900, 0]), [100, 10_000]);
-    }
-
-    #[test]
-    fn tables_double_with_the_tree_and_shrink_only_as_the_large_ones_go() {
-        let mebibytes =
-            |tree_gib: u64, largest_mib: u64| TableSizes::default().of(tree_gib << 30, largest_mib << 20) >> 20;
-        assert_eq!(
-            [0, 256, 257, 1_000, 100_000].map(|gib| mebibytes(gib, 65)),
-            [64, 64, 128, 256, 1_024]
-        );
-        assert_eq!([1_025, 257].map(|largest_mib| mebibytes(10, largest_mib)), [256, 64]);
     }
 
     #[test]

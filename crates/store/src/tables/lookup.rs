@@ -10,7 +10,8 @@
 use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use itertools::Itertools;
@@ -19,19 +20,21 @@ use lsm_tree::table::block::decoder::ParsedItem;
 use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
 use lsm_tree::{
-    AbstractTree, AnyTree, CompressionType, DescriptorTable, Error, GlobalTableId, InternalValue, Result, Slice, Table,
+    AbstractTree, AnyTree, CompressionType, DescriptorTable, Error, GlobalTableId, InternalValue, Result, SeqNo, Slice,
+    Table,
 };
 
-use super::NEWEST;
-use super::filter::ResidentFilter;
-use crate::page_cache::{self, Wait};
+use crate::disk::page_cache::{self, Wait};
+use crate::tables::filter::ResidentFilter;
 
+/// Reads see the newest version of a name, and merges drop all older ones. A scan keeps its view by holding the files.
+pub(super) const NEWEST: SeqNo = SeqNo::MAX;
 /// `lsm-tree` keeps the top of each index in memory and does not show it, so this module has a copy. A table whose top
 /// is longer than this, as with very long names, is left to `lsm-tree`.
 const TOP_BYTES_MAX: usize = 128 << 10;
 /// After so many look-ups in a row have found their names, the filter is skipped until one does not. Reads of keys that
 /// exist then need no filters of the last level, which are nine tenths of all.
-const SURE_AFTER: u32 = 16;
+pub(super) const SURE_AFTER: u32 = 16;
 
 /// A table, and what its look-ups keep.
 pub(super) struct TableReader {
@@ -147,7 +150,7 @@ impl TableReader {
         Ok(block_with(&index, name))
     }
 
-    fn may_hold(&self, name: &[u8], hash: u64, wait: Wait) -> Result<bool> {
+    pub(super) fn may_hold(&self, name: &[u8], hash: u64, wait: Wait) -> Result<bool> {
         if let Some(filter) = &self.pinned_filter_block {
             return filter.maybe_contains_hash(hash);
         }
@@ -286,168 +289,4 @@ fn block_with(list: &IndexBlock, name: &[u8]) -> Option<BlockHandle> {
         return None;
     }
     blocks.next().map(|block| BlockHandle::new(block.offset, block.size))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::FileExt;
-
-    use bytes::Bytes;
-    use lsm_tree::compaction::PullDown;
-    use lsm_tree::table::filter::standard_bloom::Builder;
-
-    use super::*;
-    use crate::shared::tests::directory;
-    use crate::tables::{Tables, merge};
-
-    const NAMES: u32 = 40_000;
-
-    /// Even numbers, with values of a hundred bytes.
-    fn write(tables: &Tables) {
-        let item = |number: u32| Ok((name(2 * number), Some(name(number).repeat(25).into())));
-        tables.flush((0..NAMES).map(item)).expect("flushed");
-    }
-
-    fn name(number: u32) -> Bytes {
-        Bytes::copy_from_slice(&number.to_be_bytes())
-    }
-
-    fn cached_bytes(tables: &Tables) -> u64 {
-        tables.records.read().tree.tree_config().cache.size()
-    }
-
-    /// Unmerged tables have a resident filter, merged ones one in pieces, and a moved one loses its own at a restart.
-    #[test]
-    fn every_name_is_found_and_no_other_whatever_filter_a_table_has() {
-        let dir = directory();
-        let open = || Tables::open(dir.path(), 1 << 20).expect("sound");
-        let check = |tables: &Tables| {
-            for number in 0..=2 * NAMES {
-                let is_there = number % 2 == 0 && number < 2 * NAMES;
-                let expected = is_there.then(|| name(number / 2).repeat(25).into());
-                assert_eq!(tables.get(&name(number), Wait::Always), Ok(expected), "{number}");
-            }
-        };
-        let tables = open();
-        write(&tables);
-        check(&tables);
-        assert!(tables.merge().expect("moved"));
-        drop(tables);
-        let tables = open();
-        check(&tables);
-        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-        check(&tables);
-        tables.keep_filters_within(0);
-        tables.fit_indexes();
-        check(&tables);
-    }
-
-    /// Half of the names begin alike, as those of one large collection do.
-    #[test]
-    fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_is_wanted() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
-        let name = |number: u32| match number < NAMES {
-            true => name(number),
-            false => Bytes::from([&[7; 20][..], &name(number)].concat()),
-        };
-        let items = (0..2 * NAMES)
-            .step_by(2)
-            .map(|number| Ok((name(number), Some("1".into()))));
-        tables.flush(items).expect("flushed");
-        assert!(merge(&tables.records, PullDown(0, 5)).expect("merged"));
-        assert!(merge(&tables.records, PullDown(5, 6)).expect("merged"));
-        let passing = |first| {
-            let table = Arc::clone(&tables.records.read().runs[0][0]);
-            let names = (first..2 * NAMES).step_by(2).map(name);
-            let passes = |name: &Bytes| {
-                table
-                    .may_hold(name, Builder::get_hash(name), Wait::Always)
-                    .expect("sound")
-            };
-            names.filter(passes).count() as u32
-        };
-        let (cached, pinned) = (cached_bytes(&tables), tables.pinned_bytes());
-        assert_eq!(passing(0), NAMES);
-        assert!(passing(1) < NAMES / 50);
-        assert_eq!(cached_bytes(&tables), cached);
-
-        tables.keep_filters_within(0);
-        tables.fit_indexes();
-        assert!(tables.pinned_bytes() < pinned - u64::from(NAMES));
-        assert_eq!(passing(0), NAMES);
-        assert!(cached_bytes(&tables) > cached + u64::from(NAMES));
-    }
-
-    #[test]
-    fn random_reads_leave_the_block_cache_to_filters_and_indexes_and_reads_in_order_use_it() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
-        write(&tables);
-        let read = |number| assert!(tables.get(&name(2 * number), Wait::Always).expect("sound").is_some());
-        (0..NAMES).for_each(|step| read(step * 7_919 % NAMES));
-        assert!(cached_bytes(&tables) < 100_000, "{} of 4 MB", cached_bytes(&tables));
-        (0..NAMES).for_each(read);
-        assert!(cached_bytes(&tables) > 4_000_000);
-    }
-
-    #[test]
-    fn a_sample_stands_for_all_entries_though_some_blocks_hold_many_more_than_others() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        let item = |number: u32| {
-            Ok((
-                name(number),
-                Some(vec![1; if number < NAMES / 2 { 30 } else { 300 }].into()),
-            ))
-        };
-        tables.flush((0..NAMES).map(item)).expect("flushed");
-        let sample = tables.records.read().runs[0][0].sample(128, 1_024).expect("sound");
-        let (short, long): (Vec<_>, Vec<_>) = sample.iter().partition(|(of, _)| of[..] < name(NAMES / 2)[..]);
-        for half in [short, long] {
-            let entries: f64 = half.iter().map(|(_, weight)| weight).sum();
-            assert!((17_000.0..23_000.0).contains(&entries), "{entries}");
-        }
-        assert!(sample.len() <= 1_024 + 128);
-    }
-
-    /// Otherwise a salvage would lose the sound records of older tables.
-    #[test]
-    fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        let older = std::iter::once(Ok((name(1), Some(name(1)))));
-        tables.flush(older).expect("flushed");
-        write(&tables);
-        let file = File::options().write(true).open(&tables.files()[&1].path);
-        file.and_then(|file| file.write_all_at(b"damage", 100))
-            .expect("writable");
-        for number in 1..=SURE_AFTER {
-            assert!(
-                tables
-                    .get(&name(1_000 * number), Wait::Always)
-                    .expect("sound")
-                    .is_some()
-            );
-        }
-        assert!(tables.get(&name(2), Wait::Always).is_err());
-        assert_eq!(tables.get(&name(1), Wait::Always), Ok(Some(name(1))));
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_replaced_table_stays_open_no_longer() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        write(&tables);
-        assert!(tables.get(&name(2), Wait::Always).expect("sound").is_some());
-        let open_tables = || {
-            let handles = std::fs::read_dir("/proc/self/fd").expect("readable").flatten();
-            let files = handles.filter_map(|handle| std::fs::read_link(handle.path()).ok());
-            files.filter(|file| file.starts_with(dir.path())).count()
-        };
-        assert_eq!(open_tables(), 1);
-        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-        assert_eq!(open_tables(), 0);
-    }
 }

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use lsm_tree::{Checksum, TableId};
 use twox_hash::XxHash3_128;
 
-use super::error::{damaged, unusable};
+use crate::disk::errors::damaged;
+use crate::tables::error::unusable;
 
 /// Says which manifest is in force.
 pub(super) const CURRENT: &str = "current";

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::ops::{Bound, RangeBounds};
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,12 +17,13 @@ use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, Guard, InternalValue, KeyRange, Slice, Table};
 use torc_core::model::storage::Direction;
 
-use super::error::{damaged, guarded, is_lost};
-use super::filter::ResidentFilter;
-use super::lookup::TableReader;
-use super::{NEWEST, values};
-use crate::page_cache::Wait;
-use crate::read_errors::ReadErrors;
+use crate::disk::errors::damaged;
+use crate::disk::page_cache::Wait;
+use crate::disk::read_errors::ReadErrors;
+use crate::tables::blob_pointer;
+use crate::tables::error::{guarded, is_lost};
+use crate::tables::filter::ResidentFilter;
+use crate::tables::lookup::{NEWEST, TableReader};
 
 /// A name and what is stored under it; `None` is a tombstone.
 type Entry = lsm_tree::Result<(Slice, Option<Slice>)>;
@@ -112,7 +113,7 @@ impl Current {
         let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
-        let stored = match values::place_of(&found) {
+        let stored = match blob_pointer::place_of(&found) {
             // A separated value, which only the tree can find.
             Some(place) => {
                 wait.allow_unknown()?;
@@ -194,7 +195,7 @@ impl Current {
             .filter_ok(move |entry| is_wanted(&entry.key.user_key))
             .map(move |entry| {
                 let entry = entry?;
-                let stored = match values::place_of(&entry) {
+                let stored = match blob_pointer::place_of(&entry) {
                     Some(place) => {
                         let stored = follow(separated.iter_mut().flatten(), &entry.key.user_key);
                         Some(stored.map_err(|error| noted(&errors, &place.path(&tree.tree_config().path), error))?)

@@ -7,12 +7,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, AnyTree, BlobTree, Guard};
 
-use super::brake::Brake;
-use super::{NEWEST, Tables, Tree, merge_by};
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::tables::brake::Brake;
+use crate::tables::lookup::NEWEST;
+use crate::tables::table_sizes::FILE_BYTES;
+use crate::tables::tree::{Reclaimed, Tree};
+use crate::tables::trees::Tables;
+use crate::tables::writes::merge_by;
 
-/// The size of files with separated values, and the least size of merged tables.
-pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
 const MERGED_TABLES_MAX: u64 = 16;
 /// The most that a record takes in a table beyond its name and value: lengths, filter, index.
@@ -75,15 +77,6 @@ impl Tables {
         let records = is_range_merged || !self.is_damaged.load(Relaxed) && reclaim(&self.records, space)?;
         Ok(facts? || records)
     }
-}
-
-/// How a tree was when its garbage was last reclaimed.
-#[derive(Clone, Copy)]
-pub(super) struct Reclaimed {
-    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next
-    /// removes it.
-    values: (u64, u64),
-    was_merged_wholly: bool,
 }
 
 /// Merges all tables into the last level, where removed names go too.

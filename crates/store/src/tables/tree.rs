@@ -4,6 +4,7 @@
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
 //! Reads continue meanwhile, on the files that they know.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::{Relaxed, Release};
@@ -20,26 +21,45 @@ use lsm_tree::{
     SequenceNumberCounter, Table, TableId,
 };
 
-use super::brake::Brake;
-use super::error::guard;
-use super::files::numbers_in;
-use super::garbage::Survey;
-use super::levels::TableSizes;
-use super::links::Links;
-use super::manifest::{self, BEFORE, CURRENT};
-use super::runs::Current;
-use super::space::Reclaimed;
-use super::{NEWEST, RUNS_MAX, trash};
-use crate::error::is_for_want_of_space;
-use crate::read_errors::ReadErrors;
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::disk::errors::is_for_want_of_space;
+use crate::disk::read_errors::ReadErrors;
+use crate::tables::blob_links::Links;
+use crate::tables::brake::Brake;
+use crate::tables::error::guard;
+use crate::tables::folders::numbers_in;
+use crate::tables::lookup::NEWEST;
+use crate::tables::manifest::{self, BEFORE, CURRENT};
+use crate::tables::runs::Current;
+use crate::tables::table_sizes::TableSizes;
+use crate::tables::trash;
 
 /// Values from here on are kept outside the tables, so that compactions don't copy them.
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
+/// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
+pub(crate) const RUNS_MAX: usize = 26;
 /// With more unmerged runs, merges take no rests.
 const RESTING_RUNS_MAX: usize = 6;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
+
+/// What is known of a tree's garbage.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
+    pub replaced: BTreeMap<TableId, u64>,
+    /// Garbage in files of values that has too little of each file to be removed.
+    pub values_left: u64,
+}
+
+/// How a tree was when its garbage was last reclaimed.
+#[derive(Clone, Copy)]
+pub(super) struct Reclaimed {
+    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next
+    /// removes it.
+    pub values: (u64, u64),
+    pub was_merged_wholly: bool,
+}
 
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.

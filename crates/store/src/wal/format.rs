@@ -13,7 +13,7 @@ use torc_core::model::storage::StoreReply;
 
 /// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log.
 /// It also says how far the log was durable before the batch was written: nothing below that can be torn.
-pub(super) const BATCH_HEAD_BYTES: usize = 24;
+pub(crate) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
 pub(super) const ALIGNMENT: usize = 8;
@@ -120,7 +120,7 @@ impl Batch {
     }
 
     /// Fills in the header: its position, how far the log is durable, and the checksum.
-    pub(super) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
+    pub(crate) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
         let bytes = self.bytes.len().next_multiple_of(ALIGNMENT);
         self.bytes.resize(bytes, 0);
         let mut head = &mut self.bytes[4..];
@@ -150,7 +150,7 @@ pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt)
 }
 
 /// Visits the items that end at `end`. `None` if one is malformed.
-pub(super) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
+pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
         let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());

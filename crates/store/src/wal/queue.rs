@@ -8,9 +8,9 @@ use std::time::Duration;
 use torc_core::base::id::Token;
 use torc_core::model::storage::StoreReply;
 
-use super::SEGMENT_BYTES;
-use super::format::{Batch, Position};
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::wal::format::{Batch, Position};
+use crate::wal::segment::SEGMENT_BYTES;
 
 /// A batch that has reached this is closed: one huge import does not hold up everybody's sync.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -50,7 +50,7 @@ pub(crate) struct Queue {
 
 impl Queue {
     /// Sets the position of the first batch.
-    pub(super) fn begin(&self, at: Position) {
+    pub(crate) fn begin(&self, at: Position) {
         lock(&self.state).open = Batch::default().begin(at);
     }
 
@@ -103,7 +103,7 @@ impl Queue {
 
     /// Sleeps until commits are due, but no longer than `patience`. Then swaps the next batch into `batch`, whose
     /// buffers are used again. False if the queue is closed and empty.
-    pub(super) fn take(&self, batch: &mut Batch, patience: Duration) -> bool {
+    pub(crate) fn take(&self, batch: &mut Batch, patience: Duration) -> bool {
         let is_idle = |state: &mut State| !state.is_due && !state.is_closed;
         let waited = self.arrived.wait_timeout_while(lock(&self.state), patience, is_idle);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);

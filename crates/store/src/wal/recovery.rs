@@ -11,19 +11,20 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, read_items};
-use super::{Log, Segment, Spot};
-use crate::directory::open;
-use crate::error::OpenError;
-use crate::memtable::{Memtable, Name};
-use crate::raft_logs::{Groups, is_of_group};
-use crate::unflushed::Part;
+use crate::api::error::OpenError;
+use crate::disk::files::open;
+use crate::wal::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, Spot, read_batch, read_items};
+use crate::wal::log::Log;
+use crate::wal::memtable::{Memtable, Name};
+use crate::wal::raft_items::{RaftItems, is_of_group, note_durable};
+use crate::wal::segment::Segment;
+use crate::wal::unflushed::Part;
 
 pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
     pub segments: Vec<Part>,
-    pub groups: Groups,
+    pub raft_items: RaftItems,
     /// Where the last one ends. The next segment has the next number.
     pub end: Position,
 }
@@ -35,7 +36,7 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
-    let (mut segments, mut groups) = (Vec::<Part>::new(), Groups::default());
+    let (mut segments, mut raft_items) = (Vec::<Part>::new(), RaftItems::new());
     // Where the log ends, and up to where it was on the disk, as far as it is read.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
@@ -77,7 +78,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         }
         let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
         segment.durable_bytes.store(end.offset(), Ordering::Release);
-        groups.note(found.of_groups, &segment);
+        note_durable(&mut raft_items, found.of_groups, &segment);
         segments.push(Part { segment, names });
     }
     let log = Log {
@@ -90,7 +91,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     Ok(Recovered {
         log,
         segments,
-        groups,
+        raft_items,
         end,
     })
 }

@@ -4,12 +4,13 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::recovery::Recovered;
-use super::{Batch, Position, Segment, recover};
-use crate::error::OpenError;
-use crate::shared::lock;
-use crate::shared::tests::{SALT, directory};
-use crate::unflushed::Part;
+use crate::api::error::OpenError;
+use crate::base::lock::lock;
+use crate::base::testing::{SALT, directory};
+use crate::wal::format::{Batch, Position};
+use crate::wal::recovery::{Recovered, recover};
+use crate::wal::segment::Segment;
+use crate::wal::unflushed::Part;
 
 /// A segment of batches, each with one name, and where these begin.
 struct Written {
@@ -53,7 +54,7 @@ fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
         for (name, place) in names.from(&[]) {
             let number = expected.next().expect("endless");
             let stored = segment
-                .read(place, crate::page_cache::Wait::Always)
+                .read(place, crate::disk::page_cache::Wait::Always)
                 .expect("readable")
                 .expect("stored");
             assert_eq!((&name[..], &stored[..]), (&[number][..], &[number; 90][..]));

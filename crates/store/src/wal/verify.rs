@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 use crc_fast::{CrcAlgorithm, Digest};
 
-use super::format::{BATCH_HEAD_BYTES, Position, Salt, read_head};
-use super::{Log, Segment};
-use crate::direct_io::DiskReader;
-use crate::read_errors::is_of_medium;
+use crate::disk::direct_io::DiskReader;
+use crate::disk::errors::is_of_medium;
+use crate::wal::format::{BATCH_HEAD_BYTES, Position, Salt, read_head};
+use crate::wal::log::Log;
+use crate::wal::segment::Segment;
 
 /// A part of the log that was checked.
 #[derive(Default)]

@@ -3,8 +3,9 @@
 
 use std::io;
 
-use super::{Position, Segment, Spot};
-use crate::page_cache::Wait;
+use crate::disk::page_cache::Wait;
+use crate::wal::format::{Position, Spot};
+use crate::wal::segment::Segment;
 
 /// One read passes over at most so many bytes between two stored forms.
 const GAP_BYTES_MAX: u64 = 8 << 10;

@@ -1,0 +1,17 @@
+//! Ranges of storage keys.
+
+use bytes::Bytes;
+use torc_core::model::key::after_prefix;
+use torc_core::model::storage::Range;
+
+/// Cuts a range down to its bucket: a peer may ask for anything.
+pub(crate) fn within_bucket(mut range: Range) -> Range {
+    let bucket = range.bucket.0.to_be_bytes();
+    range.start = range.start.max(Bytes::copy_from_slice(&bucket));
+    range.end = range.end.into_iter().chain(after_prefix(&bucket)).min();
+    range
+}
+
+pub(crate) fn is_within(name: &[u8], range: &Range) -> bool {
+    name >= &range.start[..] && range.end.as_deref().is_none_or(|end| name < end)
+}

@@ -1,0 +1,365 @@
+//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to
+//! answer them. A write that lacks disk space or a file descriptor is retried until it succeeds; after other errors,
+//! for three seconds. Then, or when a sync of commits fails, the store is out of service, because what the disk holds
+//! is unknown.
+
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreError, StoreReply};
+
+use crate::api::options::FsyncFault;
+use crate::base::lock::lock;
+use crate::disk::errors::is_for_want_of_space;
+use crate::shared::state::Shared;
+use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
+use crate::wal::memtable::Memtable;
+use crate::wal::raft_items::is_of_group;
+use crate::wal::segment::{SEGMENT_BYTES, Segment};
+use crate::wal::unflushed::Part;
+
+/// An alarm is due above this.
+const SLOW_BATCH: Duration = Duration::from_millis(50);
+/// This long after the last commit, a mark records that it is durable, so that damage to it can be told from a torn
+/// tail.
+const MARK_AFTER: Duration = Duration::from_millis(100);
+/// How often the system is asked again for what it refused.
+const RETRY_PERIOD: Duration = Duration::from_millis(100);
+/// The attempts at a write that fails for another reason than lack of space.
+const TRIES_MAX: u32 = 30;
+/// With this many sealed segments the writer stalls: reads would have to search too many.
+const SEALED_MAX: usize = 3;
+const STALL_STEP: Duration = Duration::from_millis(1);
+/// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
+/// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
+const ZEROS_BYTES: u64 = 512 << 10;
+static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
+
+pub(crate) struct Writer {
+    shared: Arc<Shared>,
+    sync_interval: Duration,
+    /// A segment ends when its memtable takes this much memory.
+    names_bytes_max: usize,
+    segment: Arc<Segment>,
+    /// The length of its file.
+    laid: u64,
+    /// All below is in the files.
+    written: Position,
+    /// All below is on the disk.
+    durable: Position,
+    /// When the first commit that is not synced yet was written.
+    unsynced_since: Option<Instant>,
+    /// When the last commit was written, if no later batch says that it is durable.
+    unmarked_since: Option<Instant>,
+    /// Heads of batches that are held back while a fault makes syncs lie.
+    held_back: Vec<(Position, [u8; BATCH_HEAD_BYTES])>,
+    /// The store is open: it waits while there is no space. A start fails instead.
+    may_wait: bool,
+}
+
+impl Writer {
+    /// Begins the log's next segment, which gets the queue's first batch.
+    pub(crate) fn new(
+        shared: &Arc<Shared>,
+        sync_interval: Duration,
+        names_bytes_max: usize,
+        end_before: Position,
+    ) -> io::Result<Self> {
+        let segment = begin(shared, end_before, names_bytes_max)?;
+        let begin = Position::first_of(segment.number);
+        shared.queue.begin(begin);
+        let mut writer = Self {
+            shared: Arc::clone(shared),
+            sync_interval,
+            names_bytes_max,
+            laid: segment.file.metadata()?.len(),
+            segment,
+            written: begin,
+            durable: begin,
+            unsynced_since: None,
+            unmarked_since: None,
+            held_back: Vec::new(),
+            may_wait: false,
+        };
+        writer.lay_zeros();
+        Ok(writer)
+    }
+
+    /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the
+    /// store is out of service.
+    pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
+        self.shared.queue.push(Token(0), true, encode);
+        let mut batch = Batch::default();
+        self.shared.queue.take(&mut batch, Duration::ZERO);
+        self.try_to(|writer| writer.write(&mut batch))
+    }
+
+    /// Writes until the queue is closed and empty.
+    pub(crate) fn run(mut self) -> Self {
+        self.may_wait = true;
+        let mut batch = Batch::default();
+        while self.shared.queue.take(&mut batch, self.patience()) {
+            self.commit(&mut batch);
+        }
+        if self.unsynced_since.is_some() {
+            // Nobody can be told any more; the store knows that it has failed.
+            let _ = self.try_to(Self::sync);
+        }
+        self
+    }
+
+    /// How long until something is to be written, whether a commit comes or not.
+    fn patience(&self) -> Duration {
+        let sync_at = self.unsynced_since.map(|since| since + self.sync_interval);
+        let at = sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER));
+        let at = at.filter(|_| !self.shared.is_out_of_service());
+        at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
+    }
+
+    /// Writes a batch, durably if one of its commits asks for it, and answers them.
+    fn commit(&mut self, batch: &mut Batch) {
+        // A wait counts as part of the batch for the store's health: nothing becomes durable meanwhile.
+        *lock(&self.shared.batch_since) = Some(Instant::now());
+        self.wait_for_flushes();
+        let begun = Instant::now();
+        let written = self.try_to(|writer| writer.write(batch));
+        let took = begun.elapsed();
+        if took > SLOW_BATCH {
+            lock(&self.shared.stats).slow_batches += 1;
+            tracing::warn!(
+                ms = took.as_millis() as u64,
+                commits = batch.answers.len(),
+                "a commit took long"
+            );
+        }
+        if written.is_ok() {
+            let mut stats = lock(&self.shared.stats);
+            stats.commits += batch.answers.len() as u64;
+            stats.batches += 1;
+        } else {
+            for answer in &mut batch.answers {
+                answer.1 = StoreReply::Failed(StoreError::OutOfService);
+            }
+        }
+        if !batch.answers.is_empty() {
+            self.shared.completions.stored(&mut batch.answers);
+        }
+        // Whoever waited has been answered.
+        if batch.ends_segment {
+            let _ = self.try_to(Self::begin_segment);
+        }
+        self.lay_zeros();
+        *lock(&self.shared.batch_since) = None;
+    }
+
+    /// If it fails, or anything before has failed, the store is out of service.
+    fn try_to(&mut self, work: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+        if self.shared.is_out_of_service() {
+            return Err(io::Error::other("the store is out of service"));
+        }
+        work(self).inspect_err(|error| {
+            tracing::error!(%error, "the log can't be written: the store is out of service until it is reopened");
+            self.shared.out_of_service.store(true, Ordering::Release);
+        })
+    }
+
+    fn write(&mut self, batch: &mut Batch) -> io::Result<()> {
+        let begun = Instant::now();
+        let has_commits = !batch.answers.is_empty();
+        // A mark says that all before it is on the disk, so that is synced first.
+        if !has_commits && (self.unsynced_since.is_some() || !self.held_back.is_empty()) {
+            self.sync()?;
+        }
+        batch.seal(self.durable, self.shared.log.salt);
+        if lock(&self.shared.faults).fsync == FsyncFault::Lie {
+            // It can be read, and is no part of the log: a kill loses it.
+            let head = batch.bytes.first_chunk_mut().expect("a batch has a head");
+            self.held_back
+                .push((batch.at, std::mem::replace(head, [0; BATCH_HEAD_BYTES])));
+        }
+        self.retry(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
+        self.written = batch.end();
+        self.laid = self.laid.max(self.written.offset());
+        self.unmarked_since = has_commits.then_some(begun);
+        if has_commits && self.unsynced_since.is_none() {
+            self.unsynced_since = Some(begun);
+        }
+        let is_due = |since: Instant| since.elapsed() >= self.sync_interval;
+        if batch.must_sync || batch.ends_segment || self.unsynced_since.is_some_and(is_due) {
+            self.sync()?;
+        }
+        self.note_names(batch);
+        Ok(())
+    }
+
+    /// Reads see the batch from now on. Groups note their own items.
+    fn note_names(&self, batch: &Batch) {
+        let mut unflushed = lock(&self.shared.unflushed);
+        let names = unflushed.newest();
+        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), |name, place| {
+            if !is_of_group(name) {
+                names.insert(name, place);
+            }
+        });
+        noted.expect("this program has encoded them");
+        if names.bytes > self.names_bytes_max {
+            self.shared.queue.end_segment(self.segment.number);
+        }
+    }
+
+    /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the
+    /// pages, and a second sync would succeed without them.
+    fn sync(&mut self) -> io::Result<()> {
+        let begun = Instant::now();
+        let fault = lock(&self.shared.faults).fsync;
+        match fault {
+            FsyncFault::Ok => self.tell_the_truth()?,
+            FsyncFault::Slow(by) => {
+                std::thread::sleep(by);
+                self.tell_the_truth()?;
+            }
+            FsyncFault::Fail => return Err(io::Error::other("a fault asks for it")),
+            FsyncFault::Lie => {}
+        }
+        self.unsynced_since = None;
+        let mut stats = lock(&self.shared.stats);
+        stats.syncs += 1;
+        stats.sync_times.note(begun.elapsed());
+        Ok(())
+    }
+
+    /// Syncs, whatever a fault says; what was held back becomes a part of the log.
+    fn tell_the_truth(&mut self) -> io::Result<()> {
+        for (at, head) in self.held_back.drain(..) {
+            self.segment.file.write_all_at(&head, at.offset())?;
+        }
+        self.segment.file.sync_data()?;
+        self.durable = self.written;
+        let durable_bytes = &self.segment.durable_bytes;
+        durable_bytes.store(self.durable.offset(), Ordering::Release);
+        Ok(())
+    }
+
+    /// Everything before the new segment must be on the disk, even if syncs lie.
+    fn begin_segment(&mut self) -> io::Result<()> {
+        if self.durable != self.written {
+            self.tell_the_truth()?;
+        }
+        self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.names_bytes_max))?;
+        self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
+        self.written = Position::first_of(self.segment.number);
+        self.durable = self.written;
+        Ok(())
+    }
+
+    /// Each attempt must write all its bytes again: after an error the system may have dropped them.
+    fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
+        let mut tries = 0;
+        loop {
+            tries += 1;
+            let may_wait = self.may_wait && !self.shared.queue.is_closed();
+            match attempt(self) {
+                Err(error) if may_wait && (is_for_want_of_space(&error) || tries < TRIES_MAX) => {
+                    if tries == 1 {
+                        tracing::error!(%error, "the log can't be written for now: commits wait");
+                    }
+                    std::thread::sleep(RETRY_PERIOD);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// A failure costs only speed.
+    fn lay_zeros(&mut self) {
+        let wanted = (self.written.offset() + ZEROS_BYTES).min(SEGMENT_BYTES);
+        while self.laid < wanted {
+            if let Err(error) = self.segment.file.write_all_at(&ZEROS, self.laid) {
+                tracing::debug!(%error, "no zeros are laid ahead in the log");
+                return;
+            }
+            self.laid += ZEROS_BYTES;
+        }
+    }
+
+    /// Waits while flushes or merges are behind.
+    fn wait_for_flushes(&self) {
+        let is_behind = || lock(&self.shared.unflushed).parts.len() > SEALED_MAX || self.shared.tables.is_behind();
+        if !is_behind() {
+            return;
+        }
+        let begun = Instant::now();
+        while is_behind() && !self.shared.queue.is_closed() {
+            std::thread::sleep(STALL_STEP);
+        }
+        let mut stats = lock(&self.shared.stats);
+        stats.stalls += 1;
+        stats.stalled_us += begun.elapsed().as_micros() as u64;
+    }
+}
+
+/// Begins the next segment, and its names.
+fn begin(shared: &Shared, end_before: Position, names_bytes_max: usize) -> io::Result<Arc<Segment>> {
+    let (segment, names) = (shared.log.begin(end_before)?, Memtable::filtered(names_bytes_max));
+    lock(&shared.unflushed).begin(Part { segment, names });
+    Ok(shared.log.newest())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+    use crate::commit::testing::new_log;
+    use crate::wal::format::Spot;
+
+    /// A start that waited for space would not hear the signal to stop.
+    #[test]
+    fn a_start_that_finds_no_space_ends() {
+        let (_dir, _, mut writer) = new_log();
+        let full = File::options().read(true).write(true).open("/dev/full");
+        writer.segment = Arc::new(Segment::new(1, full.expect("as on every Linux")));
+        let error = writer.write_now(|batch| batch.remove(b"a")).expect_err("no space");
+        assert!(is_for_want_of_space(&error), "{error}");
+    }
+
+    /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second
+    /// commit.
+    fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Spot) {
+        let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
+        commit();
+        shared.queue.write_out();
+        let writer = std::thread::spawn(|| writer.run());
+        while lock(&shared.stats).commits == 0 && !shared.is_out_of_service() {
+            std::thread::yield_now();
+        }
+        std::thread::sleep(RETRY_PERIOD);
+        let found = (*lock(&shared.batch_since), commit());
+        shared.queue.close();
+        writer.join().expect("no panic");
+        found
+    }
+
+    /// After a failed sync the writer must not spin.
+    #[test]
+    fn a_writer_that_has_failed_rests() {
+        let (_dir, shared, writer) = new_log();
+        lock(&shared.faults).fsync = FsyncFault::Fail;
+        let (_, place) = commit_twice(&shared, writer);
+        assert!(place.at.offset() < 1_000, "many batches in a moment: {place:?}");
+    }
+
+    /// With no file descriptor for the next segment every commit waits, so the store must report that it has no space.
+    #[test]
+    fn a_wait_for_the_next_segment_is_seen() {
+        let (dir, shared, writer) = new_log();
+        symlink("/dev/full", dir.path().join("log/00000002.log")).expect("writable");
+        shared.queue.end_segment(1);
+        assert!(commit_twice(&shared, writer).0.is_some());
+    }
+}

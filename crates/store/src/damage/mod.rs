@@ -1,0 +1,5 @@
+//! Finding damaged files, and salvaging what is left in them.
+
+pub(crate) mod prober;
+pub(crate) mod salvage;
+pub(crate) mod scrub;

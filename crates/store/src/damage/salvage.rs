@@ -1,0 +1,76 @@
+//! Salvage: the last resort for damaged tables of which no other node has a replica. An operator must ask for it, since
+//! it loses records.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::storage::BootState;
+
+use crate::api::error::OpenError;
+use crate::directory::{lock, next_aside, tables_dir};
+use crate::disk::read_errors::{LASTING, PROBE_PERIOD};
+use crate::tables::trees::Tables;
+use crate::tables::verify::FileVerifier;
+
+const CACHE_BYTES: u64 = 8 << 20;
+
+/// Replaces damaged tables with a copy of their readable records. The store must have been opened with `boot` and
+/// dropped, so that the next start takes a new actor epoch. Returns where the old tables went and how many entries had
+/// no readable name; `None` if all is sound.
+///
+/// # Errors
+/// If the file system fails. The store then has all old tables, or all new ones.
+pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>, OpenError> {
+    let _lock = lock(dir)?;
+    let (tables, aside) = (tables_dir(dir), next_aside(dir));
+    let old = Tables::open(&tables, CACHE_BYTES)?;
+    probe_all(&old).map_err(OpenError::io(&tables))?;
+    if FileVerifier::default().first_corruption(&old, || false).is_empty() {
+        return Ok(None);
+    }
+    let new = Tables::open(&aside, CACHE_BYTES)?;
+    let replace = || -> io::Result<usize> {
+        let unread = old.copy_readable(&new)?;
+        // A node that joins later learns of a FLUSHDB from the heads, so none may be missing.
+        let head = |at| Some(codec::encode(&Record::partition_head(at)).into());
+        let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
+        new.flush(heads)?;
+        drop((old, new));
+        // Before the exchange, so that no crash can make the loss a silent one.
+        tracing::error!(
+            entries_without_name = unread,
+            "the records that can't be read are given up now; the lines above name those whose keys are known. A hash \
+             that loses its head may show deleted fields again, and a consistent bucket may be incomplete or out of \
+             date"
+        );
+        let [old, new] = [&tables, &aside].map(|dir| dir.join("records"));
+        renameat_with(CWD, old, CWD, new, RenameFlags::EXCHANGE)?;
+        for changed in [dir, &aside, &tables] {
+            File::open(changed)?.sync_all()?;
+        }
+        Ok(unread)
+    };
+    let unread = replace().map_err(OpenError::io(&aside))?;
+    Ok(Some((aside, unread)))
+}
+
+/// Waits until each file can be read, or its I/O errors are known to last.
+fn probe_all(tables: &Tables) -> io::Result<()> {
+    for file in tables.files().values() {
+        tables.read_errors.suspect(&file.path);
+    }
+    let mut until = None;
+    while tables.probe().len() < tables.read_errors.files() {
+        if Instant::now() > *until.get_or_insert(Instant::now() + 3 * LASTING) {
+            return Err(io::Error::other(
+                "reads fail, and nothing proves that the files are damaged: check the disk, then try again",
+            ));
+        }
+        std::thread::sleep(PROBE_PERIOD);
+    }
+    Ok(())
+}

@@ -1,0 +1,255 @@
+//! The scrub, one part at a time. First the WAL and every table file are read from the disk, bypassing all caches, and
+//! their checksums verified: a bad Bloom filter would hide records. Then those of all records and facts.
+//!
+//! ```text
+//! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
+//!           | 0x01 | number u64 BE |   the file to begin with: those with lower numbers are done
+//!           | 0x02 | name |            the record or fact to begin with
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use torc_core::model::causality::codec;
+use torc_core::model::key::{RecordKey, after_prefix};
+use torc_core::model::storage::{Corruption, Direction, Scrubbed, StoreError};
+
+use crate::base::lock::lock;
+use crate::base::priority::yield_if_due;
+use crate::metadata::{self, Facts};
+use crate::tables::error::is_lost;
+use crate::tables::files::TableFile;
+use crate::tables::trees::Tables;
+use crate::tables::verify::{FileVerifier, corrupt};
+use crate::wal::format::Position;
+use crate::wal::log::Log;
+
+const FILES: u8 = 1;
+const RECORDS: u8 = 2;
+const LOG: u8 = 3;
+
+/// Keeps the half-read file from one part to the next. If that was forgotten, the file is read again from its
+/// beginning.
+#[derive(Default)]
+pub(crate) struct Scrubber {
+    verifier: FileVerifier,
+    /// The files that this pass reads. Later ones are left to the next, or it would trail the merges for ever.
+    files_of_pass: Option<BTreeSet<u64>>,
+}
+
+impl Scrubber {
+    /// Reads about `bytes_max` bytes from a position on.
+    pub(crate) fn part(
+        &mut self,
+        log: &Log,
+        tables: &Tables,
+        from: &[u8],
+        bytes_max: u64,
+    ) -> Result<Scrubbed, StoreError> {
+        let mut part = match from.split_first() {
+            Some((&RECORDS, name)) => records(tables, name, bytes_max)?,
+            Some((&LOG, position)) => batches(log, position, bytes_max)?,
+            Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
+            None => {
+                self.files_of_pass = None;
+                batches(log, &[], bytes_max)?
+            }
+        };
+        for corrupt in std::mem::take(&mut *lock(&tables.corrupt)) {
+            if !part.corrupt.contains(&corrupt) {
+                part.corrupt.push(corrupt);
+            }
+        }
+        Ok(part)
+    }
+
+    fn files(&mut self, tables: &Tables, first: u64, bytes_max: u64) -> Result<Scrubbed, StoreError> {
+        let mut files = tables.files();
+        let of_pass = self
+            .files_of_pass
+            .get_or_insert_with(|| files.keys().copied().collect());
+        files.retain(|number, _| of_pass.contains(number));
+        let mut part = Scrubbed::default();
+        let mut next = first;
+        while part.bytes < bytes_max
+            && let Some((&number, file)) = files.range(next..).next()
+        {
+            next = number + 1;
+            match self.verifier.read_on(tables, number, file) {
+                Ok(None) => {}
+                Ok(Some(count)) => {
+                    part.bytes += count;
+                    next = number;
+                }
+                Err(error) if is_lost(&error) => part.corrupt.extend(corrupt(tables, number, file, &error)),
+                Err(error) => {
+                    tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
+                    // That proves nothing of what is stored yet. What was found before is told first.
+                    if part.corrupt.is_empty() && (part.bytes == 0 || number == first) {
+                        return Err(StoreError::Unreadable);
+                    }
+                    next = number;
+                    break;
+                }
+            }
+        }
+        part.done_per_mille = per_mille(&files, |number, _| number < next) / 2;
+        let next = files.range(next..).next();
+        let next = next.map_or(vec![RECORDS], |(next, _)| [&[FILES], &next.to_be_bytes()[..]].concat());
+        part.next = Some(next.into());
+        Ok(part)
+    }
+}
+
+/// Verifies the log from a position on; without one, from its beginning to the segment that is being written.
+fn batches(log: &Log, position: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    let [last, segment, offset] = match position.as_chunks() {
+        (&[last, segment, offset], []) => [last, segment, offset].map(u32::from_be_bytes),
+        _ => [log.newest().number, 0, 0],
+    };
+    let verified = log.verify(Position::new(segment, offset as usize), last, bytes_max);
+    let verified = verified.map_err(|error| {
+        tracing::error!(%error, "the log can't be read");
+        StoreError::Unreadable
+    })?;
+    let next = verified.next.map_or(vec![FILES], |next| {
+        let numbers = [last, next.segment(), next.offset() as u32].map(u32::to_be_bytes);
+        [&[LOG], numbers.as_flattened()].concat()
+    });
+    Ok(Scrubbed {
+        bytes: verified.bytes,
+        damaged_segments: verified.is_damaged.into(),
+        next: Some(next.into()),
+        ..Scrubbed::default()
+    })
+}
+
+/// Verifies the checksum of each record from a name on, and behind the last one those of the facts.
+fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    let mut part = Scrubbed::default();
+    let mut next = (!metadata::is_fact(from)).then(|| metadata::range().start);
+    let mut at = from.to_vec();
+    for item in tables.entries(from, None, Direction::Forwards, |_| true) {
+        yield_if_due();
+        let (name, stored) = match item {
+            Ok(item) => item,
+            // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the
+            // names.
+            Err(StoreError::Damaged) if !metadata::is_fact(from) => {
+                // The bucket and the first byte of the hash.
+                let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
+                next = after_prefix(&slice);
+                part.corrupt.push(Corruption {
+                    first: at.into(),
+                    last: Bytes::from([&slice[..], &[0xff; 16]].concat()),
+                    file: format!("records whose names begin with {slice:02x?}"),
+                });
+                break;
+            }
+            Err(error) => return Err(error),
+        };
+        if part.bytes >= bytes_max {
+            next = Some(Bytes::copy_from_slice(&name));
+            break;
+        }
+        part.bytes += (name.len() + stored.as_deref().map_or(0, <[u8]>::len)) as u64;
+        if let Some(stored) = stored {
+            verify(&name, &stored, &mut part);
+        }
+        name[..].clone_into(&mut at);
+    }
+    part.done_per_mille = match &next {
+        Some(next) => 500 + per_mille(&tables.files(), |_, file| file.names.iter().all(|names| names.1 < next)) / 2,
+        None => 1_000,
+    };
+    part.next = next.map(|next| Bytes::from([&[RECORDS], &next[..]].concat()));
+    Ok(part)
+}
+
+fn verify(name: &[u8], stored: &[u8], part: &mut Scrubbed) {
+    if metadata::is_fact(name) {
+        if Facts::default().read(name, stored).is_none() {
+            let name = name.escape_ascii();
+            tracing::error!(%name, "a fact about this node is damaged: run `torc serve --rebuild`");
+        }
+        return;
+    }
+    match RecordKey::from_bytes(name) {
+        Some(key) if codec::read_without_values(stored).is_err() => part.damaged.push(key),
+        Some(_) => part.records += 1,
+        None => tracing::error!(name = %name.escape_ascii(), "not the name of a record: nobody can ask for it"),
+    }
+}
+
+/// The share of the files' bytes that is done, in thousandths.
+fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile) -> bool) -> u16 {
+    let all: u64 = files.values().map(|file| file.bytes).sum();
+    let done = files.iter().filter(|(number, file)| is_done(**number, file));
+    (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::io;
+
+    use torc_core::base::id::BucketId;
+
+    use super::*;
+    use crate::commit::testing::{new_log, new_log_in};
+
+    /// What the kernel has fetched from devices for this thread.
+    fn fetched_bytes() -> Option<u64> {
+        let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        counts
+            .lines()
+            .find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok())
+    }
+
+    /// All files were just written, so the operating system has all their pages.
+    #[test]
+    fn a_pass_fetches_the_log_the_tables_and_the_values_from_the_device() -> io::Result<()> {
+        let dir = tempfile::tempdir_in(std::env::current_exe()?.parent().expect("a folder"))?;
+        let is_in_memory = rustix::fs::statfs(dir.path())?.f_type == 0x0102_1994;
+        if is_in_memory || fetched_bytes().is_none() {
+            eprintln!("skipped: there is no device here whose reads are counted");
+            return Ok(());
+        }
+        let (_dir, shared, mut writer) = new_log_in(dir);
+        let noise = |bytes: usize| {
+            let mut noise = vec![0; bytes];
+            getrandom::fill(&mut noise).expect("random bytes");
+            noise
+        };
+        writer.write_now(|batch| batch.store(b"name", |stored| stored.extend(noise(1 << 20))))?;
+        let stored = |number| Some(noise(if number < 1_024 { 1 << 10 } else { 1 << 20 }).into());
+        let items = (0..=1_024_u32).map(|number| Ok((number.to_be_bytes().to_vec().into(), stored(number))));
+        shared.tables.flush(items)?;
+        let (before, mut scrubber, mut from) = (fetched_bytes(), Scrubber::default(), Bytes::new());
+        while from.first() != Some(&RECORDS) {
+            let part = scrubber
+                .part(&shared.log, &shared.tables, &from, 100_000)
+                .expect("readable");
+            assert_eq!((part.corrupt.len(), part.damaged_segments), (0, 0));
+            from = part.next.expect("records follow");
+        }
+        let fetched = fetched_bytes().zip(before).map(|(now, before)| now - before);
+        assert!(fetched >= Some(3 << 20), "{fetched:?} bytes of 3 MiB");
+        Ok(())
+    }
+
+    #[test]
+    fn a_pass_ends_although_tables_are_written_faster_than_it_reads_them() {
+        let (_dir, shared, _writer) = new_log();
+        let (mut scrubber, mut from) = (Scrubber::default(), Bytes::new());
+        for hash in 0..30 {
+            let item = Ok((RecordKey::new(BucketId(2), hash, b"k", b"").to_bytes(), None));
+            shared.tables.flush(std::iter::once(item)).expect("flushed");
+            let part = scrubber.part(&shared.log, &shared.tables, &from, 1).expect("readable");
+            from = part.next.expect("the records follow the files");
+            if from[0] == RECORDS {
+                return;
+            }
+        }
+        panic!("the pass is still among the files");
+    }
+}

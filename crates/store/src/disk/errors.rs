@@ -1,0 +1,27 @@
+//! What an I/O error says about its cause.
+
+use std::fmt::Display;
+use std::io::{self, ErrorKind};
+
+use rustix::io::Errno;
+
+/// True if the system ran out of disk space or file descriptors, which may pass.
+pub(crate) fn is_for_want_of_space(error: &io::Error) -> bool {
+    let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+    // EMFILE and ENFILE have no kind.
+    is_full || matches!(error.raw_os_error(), Some(23 | 24))
+}
+
+/// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing
+/// about them.
+pub(crate) fn is_of_medium(error: &io::Error) -> bool {
+    // The others are what file systems and the block layer say of wrong checksums and bad media.
+    let errors = [Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA];
+    #[cfg(target_os = "linux")]
+    let errors = [&errors[..], &[Errno::UCLEAN, Errno::BADE]].concat();
+    Errno::from_io_error(error).is_some_and(|errno| errors.contains(&errno))
+}
+
+pub(crate) fn damaged(what: impl Display) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, format!("a table is damaged: {what}"))
+}

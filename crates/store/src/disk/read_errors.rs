@@ -1,0 +1,149 @@
+//! Read errors: tells persistent I/O errors from transient ones. ZFS and Btrfs report a flipped bit as an I/O error, as
+//! a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are sound.
+//!
+//! ```text
+//! a read fails ──▶ suspect ──the same place fails for LASTING, while another file can be read──▶ damaged
+//!                     └──▶ it can be read to its end, or is gone: forgotten ◀──────────────────────┘
+//! ```
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use crate::base::lock::lock;
+use crate::disk::direct_io::DiskReader;
+use crate::disk::errors::{damaged, is_of_medium};
+
+/// Longer than the reset of a controller or a link takes. Meanwhile the other replicas answer.
+pub(crate) const LASTING: Duration = Duration::from_secs(20);
+/// This many probes in a row must fail, however long they take.
+const FAILURES_MIN: u32 = 3;
+/// The pause between two rounds of probes.
+pub(crate) const PROBE_PERIOD: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Default)]
+struct Suspect {
+    /// The file could be read up to here.
+    offset: u64,
+    /// When the first probe of that place failed, and how many have.
+    failures: Option<(Instant, u32)>,
+    is_damaged: bool,
+}
+
+/// The files in which reads have met I/O errors.
+#[derive(Default)]
+pub(crate) struct ReadErrors {
+    suspects: Mutex<BTreeMap<PathBuf, Suspect>>,
+    /// Reads that have failed so, without the probes.
+    pub count: AtomicU64,
+}
+
+impl ReadErrors {
+    /// Notes a failed read of the file. Turns the I/O error into damage if the file's errors are known to persist.
+    pub(crate) fn note(&self, path: &Path, error: io::Error) -> io::Error {
+        if !is_of_medium(&error) {
+            return error;
+        }
+        self.count.fetch_add(1, Relaxed);
+        self.suspect(path);
+        match self.is_damaged(path) {
+            true => damaged(format_args!("{} can't be read: {error}", path.display())),
+            false => error,
+        }
+    }
+
+    /// The file is to be probed.
+    pub(crate) fn suspect(&self, path: &Path) {
+        lock(&self.suspects).entry(path.to_owned()).or_default();
+    }
+
+    pub(crate) fn is_damaged(&self, path: &Path) -> bool {
+        lock(&self.suspects).get(path).is_some_and(|suspect| suspect.is_damaged)
+    }
+
+    /// How many files are suspect or damaged.
+    pub(crate) fn files(&self) -> usize {
+        lock(&self.suspects).len()
+    }
+
+    /// Reads each of these files again, and gives the damaged ones. `control` is another file on the same disk: if that
+    /// fails too, the disk is away, and nothing is known of the files.
+    pub(crate) fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
+        let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
+        for (path, mut suspect) in suspects {
+            match read_on(&path, suspect.offset) {
+                Err((offset, error)) if is_of_medium(&error) && read_on(control, 0).is_ok() => {
+                    let failures = suspect.failures.filter(|_| offset == suspect.offset);
+                    let (since, count) = failures.unwrap_or((now, 0));
+                    (suspect.offset, suspect.failures) = (offset, Some((since, count + 1)));
+                    if !suspect.is_damaged && count + 1 >= FAILURES_MIN && now >= since + LASTING {
+                        tracing::error!(file = %path.display(), offset, %error,
+                            "an I/O error lasts: the file is damaged");
+                        suspect.is_damaged = true;
+                    }
+                }
+                Err((_, error)) if error.kind() != ErrorKind::NotFound => suspect.failures = None,
+                Ok(()) | Err(_) => {
+                    lock(&self.suspects).remove(&path);
+                    continue;
+                }
+            }
+            damaged.extend(suspect.is_damaged.then(|| path.clone()));
+            lock(&self.suspects).insert(path, suspect);
+        }
+        damaged
+    }
+}
+
+/// Reads a file from `offset` to its end, or says where that has failed.
+fn read_on(path: &Path, offset: u64) -> Result<(), (u64, io::Error)> {
+    let mut reader = DiskReader::open(path, offset).map_err(|error| (offset, error))?;
+    let read = io::copy(&mut reader, &mut io::sink());
+    read.map(drop).map_err(|error| (reader.offset, error))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    /// No process has memory at address 0, so a read of this file fails with EIO.
+    const FAILING: &str = "/proc/self/mem";
+
+    #[test]
+    fn only_an_error_that_lasts_on_a_disk_that_works_is_damage() -> io::Result<()> {
+        let dir = crate::base::testing::directory();
+        let (file, sound) = (dir.path().join("table"), dir.path().join("sound"));
+        std::fs::write(&sound, b"1")?;
+        let (errors, begun) = (ReadErrors::default(), Instant::now());
+        let is_damage = |errno: Errno| errors.note(&file, errno.into()).kind() == ErrorKind::InvalidData;
+        let probe = |control: &Path, seconds: std::ops::Range<u64>| {
+            let probes = seconds.map(|second| errors.probe(control, begun + Duration::from_secs(second)));
+            probes.flatten().count()
+        };
+        let link = |to: &Path| {
+            let _ = std::fs::remove_file(&file);
+            std::os::unix::fs::symlink(to, &file)
+        };
+        link(FAILING.as_ref())?;
+        assert!(!is_damage(Errno::MFILE) && errors.files() == 0);
+        assert!(!is_damage(Errno::IO) && errors.files() == 1);
+        assert_eq!(probe(&sound, 0..15), 0);
+        link(&sound)?;
+        assert_eq!((probe(&sound, 15..16), errors.files()), (0, 0), "it has passed");
+        link(FAILING.as_ref())?;
+        assert!(!is_damage(Errno::IO));
+        assert_eq!(probe(FAILING.as_ref(), 16..100), 0, "the whole disk is away");
+        assert_eq!(probe(&sound, 100..120), 0);
+        assert_eq!(probe(&sound, 120..121), 1);
+        assert!(is_damage(Errno::IO) && !is_damage(Errno::MFILE));
+        std::fs::remove_file(&file)?;
+        assert_eq!((probe(&sound, 121..122), errors.files()), (0, 0), "it was given up");
+        Ok(())
+    }
+}

@@ -1,0 +1,146 @@
+//! The merger: the thread that compacts tables. Failed merges are retried. While disk space is short, it also runs
+//! merges that are not due yet, to reclaim space.
+
+use std::io::{self, ErrorKind};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use crate::base::lock::lock;
+use crate::base::priority::{give_way, renew_rests};
+use crate::disk::errors::is_of_medium;
+use crate::maintenance::garbage::Collector;
+use crate::maintenance::health::space_for_merges;
+use crate::shared::state::Shared;
+use crate::tables::verify::FileVerifier;
+
+/// The merger looks for work after each flush, and this often.
+const MERGE_PERIOD: Duration = Duration::from_millis(500);
+/// The same after a failure.
+const FAILED_MERGE_PERIOD: Duration = Duration::from_secs(10);
+/// After it has reclaimed space, the merger pauses four times as long as that took, within these bounds.
+const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pause before each 64 KiB read while searching for a damaged file.
+const SEARCH_PAUSE: Duration = Duration::from_micros(300);
+
+/// Merges tables that are due, until there will be no more flushes.
+pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
+    give_way();
+    // What kind of failure the last merge has ended with.
+    let mut told = None;
+    let mut reclaim_at = Instant::now();
+    let mut collector = Collector::new();
+    while flushed.recv_timeout(told.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
+        != Err(RecvTimeoutError::Disconnected)
+    {
+        let mut failure = merge_due(shared).err();
+        let begun = Instant::now();
+        if shared.is_space_short.load(Relaxed) && begun >= reclaim_at && !shared.queue.is_closed() {
+            failure = failure.or(reclaim(shared).err());
+            reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
+        }
+        if failure.is_none() && !shared.is_space_short.load(Relaxed) {
+            failure = collector.go_on(shared).err();
+        }
+        let kind = failure.as_ref().map(io::Error::kind);
+        let before = std::mem::replace(&mut told, kind);
+        if let Some(error) = failure
+            && kind != before
+        {
+            tracing::error!(%error, "tables can't be merged for now");
+            let may_be_damage =
+                matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) || is_of_medium(&error);
+            if may_be_damage && find_damage(shared) {
+                // When that file is gone, the next failure has another cause.
+                told = None;
+            }
+        }
+    }
+}
+
+fn merge_due(shared: &Shared) -> io::Result<()> {
+    renew_rests();
+    while !shared.queue.is_closed() {
+        shared.tables.empty_trash();
+        shared.tables.fit_indexes();
+        shared.tables.fit_into(space_for_merges(shared));
+        if !shared.tables.merge()? {
+            break;
+        }
+        lock(&shared.stats).merges += 1;
+    }
+    Ok(())
+}
+
+/// Without writes no segment gets full and no merge is due. So a store that refuses writes must not wait for either.
+fn reclaim(shared: &Shared) -> io::Result<()> {
+    shared.log.remove_spare();
+    let space = space_for_merges(shared);
+    if let [only] = lock(&shared.unflushed).parts.make_contiguous()
+        && only.names.bytes > 0
+        && space > 0
+    {
+        shared.queue.end_segment(only.segment.number);
+    }
+    let is_merged = shared.tables.reclaim(space)?;
+    lock(&shared.stats).merges += u64::from(is_merged);
+    Ok(())
+}
+
+/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one. Files with I/O errors
+/// are left to the prober.
+fn find_damage(shared: &Shared) -> bool {
+    let must_stop = || {
+        std::thread::sleep(SEARCH_PAUSE);
+        shared.queue.is_closed()
+    };
+    let corrupt = FileVerifier::default().first_corruption(&shared.tables, must_stop);
+    shared.tables.add_corruption(corrupt.clone());
+    !corrupt.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::mpsc::channel;
+
+    use super::*;
+    use crate::commit::testing::new_log;
+    use crate::tables::tests::{damage, flush};
+    use crate::tables::tree::RUNS_MAX;
+
+    /// An unreadable sector makes every merge fail. Commits must not wait for ever, and the damage must still be found
+    /// after the disk has remapped the sector.
+    #[test]
+    fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
+        let (dir, shared, _writer) = new_log();
+        let tables = &shared.tables;
+        (0..RUNS_MAX).for_each(|_| flush(tables, "a 1, b 1"));
+        assert!(tables.is_behind());
+        let (table, aside) = (&tables.files()[&0].path, dir.path().join("aside"));
+        std::fs::rename(table, &aside).expect("renamed");
+        std::fs::create_dir(table).expect("made");
+        let (flushed, merger) = channel();
+        let until = |is_so: &dyn Fn() -> bool| {
+            let begun = Instant::now();
+            while !is_so() {
+                assert!(begun.elapsed() < Duration::from_secs(20));
+                std::thread::sleep(Duration::from_micros(50));
+            }
+        };
+        let merging = Arc::clone(&shared);
+        std::thread::spawn(move || merge(&merging, &merger));
+        until(&|| !tables.is_behind());
+        std::fs::remove_dir(table).expect("removed");
+        damage(&aside);
+        std::fs::rename(aside, table).expect("renamed");
+        // The second round follows a discard that has failed.
+        for _ in 0..2 {
+            flushed.send(()).expect("it listens");
+            until(&|| !lock(&tables.corrupt).is_empty());
+            lock(&tables.corrupt).clear();
+            tables.resume_merges();
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Flush and compaction. One thread flushes each full WAL segment to a table; another merges tables. Failures are
+//! retried, and until a flush succeeds the WAL holds everything. While disk space is short, the merger reclaims it
+//! sooner.
+
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::Duration;
+
+use bytes::Bytes;
+use itertools::Itertools;
+use torc_core::model::storage::StoreReply;
+
+use crate::base::lock::lock;
+use crate::base::priority::{give_way, renew_rests, rest_if_due};
+use crate::commit::raft_logs::FLUSHED;
+use crate::disk::shrink::shrink;
+use crate::metadata;
+use crate::shared::state::Shared;
+use crate::wal::format::Spot;
+use crate::wal::memtable::Name;
+use crate::wal::unflushed::Part;
+use crate::wal::window::Window;
+
+/// The pause before a failure is retried.
+const RETRY_PERIOD: Duration = Duration::from_millis(500);
+/// The flusher looks this often for segments that nobody needs any more.
+const RELEASE_PERIOD: Duration = Duration::from_secs(1);
+/// Shorter than any stored record, so it reads as damaged.
+const NO_RECORD: &[u8] = &[0];
+/// A flush reads names in rounds that take about so much memory, each in one pass through the segment.
+const ROUND_BYTES: usize = 4 << 20;
+/// What a name takes in a round beside its stored form.
+const ROUND_NAME_BYTES: usize = 48;
+
+/// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
+/// stays in the WAL.
+pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Sender<()>) {
+    give_way();
+    loop {
+        match parts.recv_timeout(RELEASE_PERIOD) {
+            Ok(part) => {
+                if !write_tables(shared, &part) {
+                    return;
+                }
+                lock(&shared.stats).flushes += 1;
+                lock(&shared.unflushed).parts.pop_front();
+                part.segment.flushed();
+                shared.completions.stored(&mut vec![(FLUSHED, StoreReply::Done)]);
+                // Without a merger nothing needs to be merged any more.
+                let _ = flushed.send(());
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        if let Err(error) = release_segments(shared) {
+            tracing::warn!(%error, "a segment of the log that is not needed any more stays for now");
+        }
+    }
+}
+
+/// Releases the segments that nobody needs. Beside clients their files shrink gradually, unless a flush waits.
+fn release_segments(shared: &Shared) -> io::Result<()> {
+    let is_idle = || lock(&shared.unflushed).parts.len() <= 1 && !shared.queue.is_closed();
+    for deleted in shared.log.release()? {
+        // What is left of it goes when it is closed.
+        let _ = shrink(&deleted, 0, || shared.tables.are_rests_allowed() && is_idle());
+    }
+    Ok(())
+}
+
+/// Tries to write tables until they are there; false if the store is being closed.
+fn write_tables(shared: &Shared, part: &Part) -> bool {
+    renew_rests();
+    let mut is_told = false;
+    // Records first, then facts. If the facts fail, the records are not written again.
+    let mut left = vec![metadata::range().start, Bytes::new()];
+    while let Some(from) = left.last() {
+        if shared.queue.is_closed() {
+            return false;
+        }
+        let names = part.names.from(from);
+        let of_kind = names.take_while(|(name, _)| metadata::is_fact(name) == metadata::is_fact(from));
+        let rounds = of_kind.batching(|names| read_round(shared, part, names).transpose());
+        let items = rounds.flatten_ok().inspect(|_| rest_if_due(|| may_rest(shared, part)));
+        let Err(error) = shared.tables.flush(items) else {
+            left.pop();
+            continue;
+        };
+        if !std::mem::replace(&mut is_told, true) {
+            tracing::error!(%error, "tables can't be written: the log keeps what is to be in them until they can");
+        }
+        std::thread::sleep(RETRY_PERIOD);
+    }
+    true
+}
+
+/// A flush is in no hurry while no other waits, and the next segment is less than half as full.
+fn may_rest(shared: &Shared, part: &Part) -> bool {
+    if !shared.tables.are_rests_allowed() || shared.queue.is_closed() {
+        return false;
+    }
+    let unflushed = lock(&shared.unflushed);
+    let is_far_behind = |next: &Arc<Part>| 2 * next.names.bytes < part.names.bytes;
+    unflushed.parts.len() <= 2 && unflushed.parts.back().is_some_and(is_far_behind)
+}
+
+/// Reads the stored forms of the next names from the WAL, in the order in which they lie there; `None` if there are no
+/// more. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
+fn read_round<'a, I: Iterator<Item = (&'a Name, Spot)>>(
+    shared: &Shared,
+    part: &Part,
+    names: &mut I,
+) -> io::Result<Option<impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, I>>> {
+    let (mut round, mut places, mut bytes) = (Vec::new(), Vec::new(), 0);
+    while bytes < ROUND_BYTES
+        && let Some((name, place)) = names.next()
+    {
+        places.push((place, round.len()));
+        round.push((name, 0..0));
+        bytes += ROUND_NAME_BYTES + place.bytes as usize;
+    }
+    places.sort_unstable_by_key(|(place, _)| place.at);
+    let (mut window, mut all) = (Window::default(), Vec::with_capacity(bytes));
+    for (at, &(place, number)) in places.iter().enumerate() {
+        rest_if_due(|| may_rest(shared, part));
+        let ((name, within), later) = (&mut round[number], places[at + 1..].iter().map(|(place, _)| *place));
+        let stored = window.read(&part.segment, place, later).or_else(|error| {
+            let path = shared.log.path(part.segment.number);
+            match shared.tables.read_errors.note(&path, error) {
+                error if error.kind() == ErrorKind::InvalidData && !metadata::is_fact(name) => Ok(Some(NO_RECORD)),
+                error => Err(error),
+            }
+        })?;
+        let start = all.len();
+        all.extend_from_slice(stored.unwrap_or_default());
+        *within = start..all.len();
+    }
+    let all = Bytes::from(all);
+    let item = move |(name, within): (&Name, Range<usize>)| {
+        let stored = (!within.is_empty()).then(|| all.slice(within));
+        (Bytes::copy_from_slice(name), stored)
+    };
+    Ok((!round.is_empty()).then(|| round.into_iter().map(item)))
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::BucketId;
+    use torc_core::model::key::RecordKey;
+
+    use super::*;
+    use crate::commit::testing::new_log;
+    use crate::disk::page_cache::Wait;
+    use crate::wal::format::Position;
+    use crate::wal::memtable::Memtable;
+
+    fn name(number: u64) -> Bytes {
+        RecordKey::new(BucketId(2), number, b"k", b"").to_bytes()
+    }
+
+    /// The names lie in the log in another order than their own, and every seventh is removed.
+    #[test]
+    fn a_flush_of_several_rounds_gives_each_name_its_own_stored_form() {
+        const NAMES: u64 = 10_007;
+        let (_dir, shared, mut writer) = new_log();
+        let stored = |number: u64| (!number.is_multiple_of(7)).then(|| number.to_le_bytes().repeat(150));
+        let written = writer.write_now(|batch| {
+            for number in (0..NAMES).map(|at| at * 4_001 % NAMES) {
+                match stored(number) {
+                    Some(stored) => batch.store(&name(number), |into| into.extend(stored)),
+                    None => batch.remove(&name(number)),
+                };
+            }
+        });
+        written.expect("written");
+        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
+        assert!(write_tables(&shared, &part));
+        for number in 0..NAMES {
+            let found = shared.tables.get(&name(number), Wait::Always);
+            assert_eq!(found, Ok(stored(number).map(Bytes::from)), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_flush_rests_only_beside_clients_and_while_the_writer_is_far_from_the_next_one() {
+        let (_dir, shared, _writer) = new_log();
+        let begin = |names: u64| {
+            let (segment, at) = (shared.log.newest(), Position::default());
+            let mut part = Part {
+                segment,
+                names: Memtable::default(),
+            };
+            (0..names).for_each(|number| part.names.insert(&name(number), Spot { at, bytes: 1 }));
+            lock(&shared.unflushed).begin(part);
+        };
+        lock(&shared.unflushed).parts.clear();
+        begin(100);
+        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
+        begin(49);
+        assert!(!may_rest(&shared, &part), "without clients");
+        shared.tables.allow_rests(true);
+        assert!(may_rest(&shared, &part));
+        lock(&shared.unflushed).parts.pop_back();
+        begin(50);
+        assert!(!may_rest(&shared, &part), "the next segment is half as full");
+        begin(0);
+        assert!(!may_rest(&shared, &part), "another one waits");
+    }
+}

@@ -1,0 +1,4 @@
+//! Decoded records in memory. Only the node's thread uses them.
+
+pub(crate) mod buckets;
+pub(crate) mod record_cache;

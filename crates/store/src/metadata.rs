@@ -1,0 +1,279 @@
+//! The node's metadata: small durable "facts", stored like records under names that no record has.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use itertools::Itertools;
+use torc_core::base::id::{self, ActorEpoch, BucketId, Epoch, NodeId, PartitionId};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::codec;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::ReplicaState::{self, Clearing, Complete, Copying, Rebuilding};
+use torc_core::model::storage::{
+    BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
+};
+
+use crate::base::checksum::without_sum;
+use crate::wal::format::Batch;
+
+/// The version that is written.
+const VERSION: u8 = 1;
+/// What the names of facts begin with: the bucket of no record.
+const FACTS: [u8; 4] = [0xff; 4];
+/// The clock's mark is stored as the boots of this peer, which no cluster has. Release 0.3.0 takes a fact of an unknown
+/// kind for damage, but ignores an unknown peer, so a node can be downgraded.
+const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
+/// A replica's states, stored as 1, 2 and so on.
+const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
+
+/// What a fact becomes on disk.
+///
+/// ```text
+/// name:  | ff ff ff ff | kind u8 | of what |
+/// value: | version u8 | words u8 | words u64 LE | rest | CRC32C u32 LE of all before |
+///
+/// kind                      of what, numbers BE         words                            rest
+/// i  this node's boots                                  their number
+/// n  one of the last boots  a slot u32                  its number, its nonce
+/// m  a clean stop                                       actor epoch, key epoch, clock,   the Merkle trees
+///                                                       boot
+/// p  a peer's boots         node u32                    incarnation, nonce, before, heard
+/// p  the clock's mark       ff ff ff ff                 the mark, six zeros
+/// c  a replica              partition u16, bucket u32   its state
+/// h  a partition's head     its name                    cleared at
+/// g  a GC generation        partition u16, bucket u32   pinned, collected, epoch
+/// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
+/// k  a hint                 node u32, a name            since                            the stored form of the record
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Stored {
+    name: Vec<u8>,
+    /// Empty: the fact is removed.
+    value: Vec<u8>,
+}
+
+impl Stored {
+    fn new(kind: u8, of_what: &[u8], words: &[u64], rest: &[u8]) -> Self {
+        let mut value = vec![VERSION, words.len() as u8];
+        value.extend(words.iter().flat_map(|word| word.to_le_bytes()));
+        value.extend_from_slice(rest);
+        value.extend(crc_fast::crc32_iscsi(&value).to_le_bytes());
+        let name = [&FACTS[..], &[kind], of_what].concat();
+        Self { name, value }
+    }
+
+    /// The removal of a fact.
+    fn removed(kind: u8, of_what: &[u8]) -> Self {
+        let (name, value) = (Self::new(kind, of_what, &[], &[]).name, Vec::new());
+        Self { name, value }
+    }
+
+    /// Adds it to a batch of the log.
+    pub(crate) fn write(&self, batch: &mut Batch) {
+        batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
+    }
+}
+
+/// Where all facts are.
+pub(crate) fn range() -> Range {
+    Range {
+        bucket: BucketId(u32::MAX),
+        start: Bytes::from_static(&FACTS),
+        end: None,
+    }
+}
+
+/// True if it is the name of a fact.
+pub(crate) fn is_fact(name: &[u8]) -> bool {
+    name.starts_with(&FACTS)
+}
+
+/// The stored form of what the core asks to keep.
+pub(crate) fn stored(meta: &Meta) -> Stored {
+    match meta {
+        Meta::Incarnation(incarnation) => Stored::new(b'i', &[], &[*incarnation], &[]),
+        Meta::Peer(node, memory) => {
+            let [a, b, c, d] = memory.heard;
+            let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
+            Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
+        }
+        Meta::ClockMark(mark) => Stored::new(b'p', &CLOCK_MARK_PEER.0.to_be_bytes(), &[mark.0, 0, 0, 0, 0, 0, 0], &[]),
+        Meta::ReplicaState(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
+        Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
+            let (number, _) = (1..)
+                .zip(REPLICA_STATES)
+                .find(|(_, it)| it == replica_state)
+                .expect("listed");
+            Stored::new(b'c', &of_place(*partition, *bucket), &[number], &[])
+        }
+        Meta::Hint(hint) => {
+            let record = codec::encode(&hint.record);
+            Stored::new(b'k', &of_hint(hint.replica, &hint.key), &[hint.since.0], &record)
+        }
+        Meta::Delivered(replica, key) => Stored::removed(b'k', &of_hint(*replica, key)),
+        Meta::Collected(partition, bucket, generation) => {
+            let words = [generation.pinned, generation.collected, generation.epoch.0];
+            Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
+        }
+        Meta::Scrub(memory) => {
+            let words = [memory.begun.0, memory.ended.map_or(u64::MAX, |ended| ended.0)];
+            let position = memory.position.as_ref().map(|position| [&[1], &position[..]].concat());
+            Stored::new(b's', &[], &words, &position.unwrap_or(vec![0]))
+        }
+    }
+}
+
+/// The stored form of a clean-shutdown marker, and of the Merkle trees that belong to it.
+pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
+    let words = [marker.actor_epoch.0, marker.key_epoch, marker.hlc.0, marker.incarnation];
+    Stored::new(b'm', &[], &words, trees)
+}
+
+/// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was
+/// cleared.
+pub(crate) fn stored_head(head: &Write) -> Stored {
+    match head.record.as_ref().and_then(|record| record.as_lww()) {
+        Some(lww) if lww.cleared_at > Hlc::ZERO => Stored::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
+        Some(_) | None => Stored::removed(b'h', head.key.as_bytes()),
+    }
+}
+
+fn of_place(partition: PartitionId, bucket: BucketId) -> Vec<u8> {
+    [&partition.0.to_be_bytes()[..], &bucket.0.to_be_bytes()].concat()
+}
+
+fn place(of_what: &[u8]) -> Option<id::Place> {
+    let (partition, bucket) = of_what.split_first_chunk()?;
+    let bucket = BucketId(u32::from_be_bytes(bucket.try_into().ok()?));
+    Some((PartitionId(u16::from_be_bytes(*partition)), bucket))
+}
+
+fn of_hint(replica: NodeId, name: &RecordKey) -> Vec<u8> {
+    [&replica.0.to_be_bytes(), name.as_bytes()].concat()
+}
+
+/// All facts, as they are read.
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    /// What the core is to know.
+    pub state: BootState,
+    /// The last boots: their numbers and nonces.
+    boots: Vec<(u64, u64)>,
+}
+
+impl Facts {
+    /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the
+    /// facts to store for that.
+    pub(crate) fn boot(&mut self, nonce: u64) -> [Stored; 3] {
+        let incarnation = self.state.incarnation.saturating_add(1);
+        let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);
+        (self.state.incarnation, self.state.lineage) = (incarnation, earlier.chain([nonce]).collect());
+        let slot = (incarnation % LINEAGE_MAX as u64) as u32;
+        let boot = Stored::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
+        let no_marker = Stored::removed(b'm', &[]);
+        [stored(&Meta::Incarnation(incarnation)), boot, no_marker]
+    }
+
+    /// Notes a fact; `None` if it is damaged.
+    pub(crate) fn read(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
+        let (&kind, of_what) = name.strip_prefix(&FACTS)?.split_first()?;
+        let number = || Some(u32::from_be_bytes(*of_what.first_chunk()?));
+        let (words, rest) = opened(value)?;
+        let state = &mut self.state;
+        match (kind, &words[..]) {
+            (b'i', &[incarnation]) => state.incarnation = incarnation,
+            (b'n', &[incarnation, nonce]) => self.boots.push((incarnation, nonce)),
+            (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
+                let (actor_epoch, hlc) = (ActorEpoch(actor_epoch), Hlc(hlc));
+                state.marker = Some(CleanMarker {
+                    actor_epoch,
+                    key_epoch,
+                    hlc,
+                    incarnation,
+                });
+                state.trees = rest.to_vec();
+            }
+            (b'p', &[mark, 0, 0, 0, 0, 0, 0]) if number() == Some(CLOCK_MARK_PEER.0) => state.clock_mark = Hlc(mark),
+            (b'p', &[incarnation, nonce, before, a, b, c, d]) => {
+                let heard = [a, b, c, d];
+                let memory = PeerMemory {
+                    incarnation,
+                    nonce,
+                    before,
+                    heard,
+                };
+                state.peers.push((NodeId(number()?), memory));
+            }
+            (b'c', &[at @ (1..)]) => state
+                .replica_states
+                .push((place(of_what)?, *REPLICA_STATES.get(at as usize - 1)?)),
+            (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
+            (b'g', &[pinned, collected, epoch]) => {
+                let (partition, bucket) = place(of_what)?;
+                let epoch = Epoch(epoch);
+                let generation = Generation {
+                    pinned,
+                    collected,
+                    epoch,
+                };
+                state.generations.push((partition, bucket, generation));
+            }
+            (b's', &[begun, ended]) => {
+                let (&has_position, position) = rest.split_first()?;
+                state.scrub = ScrubMemory {
+                    position: (has_position == 1).then(|| Bytes::copy_from_slice(position)),
+                    begun: Wall(begun),
+                    ended: (ended != u64::MAX).then_some(Wall(ended)),
+                };
+            }
+            (b'k', &[since]) => state.hints.push(HintMemory {
+                replica: NodeId(number()?),
+                key: RecordKey::from_bytes(&of_what[4..])?,
+                record: Arc::new(codec::read(&Bytes::copy_from_slice(rest)).ok()?),
+                since: Wall(since),
+            }),
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+/// A value's 64-bit words and what follows them, if it is intact.
+fn opened(value: &[u8]) -> Option<(Vec<u64>, &[u8])> {
+    let (&[version, count], body) = without_sum(value)?.split_first_chunk()?;
+    let (words, rest) = body.split_at_checked(usize::from(count) * 8)?;
+    let words = words.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
+    (version == VERSION).then(|| (words.collect(), rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_of_the_clock_has_the_form_of_a_peer_and_is_not_read_as_one() {
+        let mark = stored(&Meta::ClockMark(Hlc(7)));
+        let memory = PeerMemory {
+            incarnation: 7,
+            ..PeerMemory::default()
+        };
+        assert_eq!(mark, stored(&Meta::Peer(NodeId(u32::MAX), memory)));
+        let mut facts = Facts::default();
+        assert_eq!(facts.read(&mark.name, &mark.value), Some(()));
+        assert_eq!((facts.state.clock_mark, facts.state.peers.len()), (Hlc(7), 0));
+    }
+
+    #[test]
+    fn facts_have_these_bytes_for_ever_and_each_flipped_bit_is_noticed() {
+        let stored = stored(&Meta::Incarnation(7));
+        let good = stored.value;
+        assert_eq!(stored.name, b"\xff\xff\xff\xffi");
+        assert_eq!(good, b"\x01\x01\x07\0\0\0\0\0\0\0\x82\x58\xec\x26");
+        assert_eq!(Facts::default().read(&stored.name, &good), Some(()));
+        for bit in 0..good.len() * 8 {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(Facts::default().read(&stored.name, &bad), None, "bit {bit}");
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Cache misses: how records are loaded, and which operations wait for each load. A load that a write overtakes still
+//! answers those who asked before the write, but must not enter the cache.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Instant;
+
+use smallvec::SmallVec;
+use torc_core::base::id::Token;
+use torc_core::base::map::FastMap;
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::StoreError;
+
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::shared::state::Shared;
+
+/// What a load has met decides on read-ahead for this many more.
+const RECENT_LOADS: u32 = 256;
+/// For fewer keys, waking the helper costs more than it saves.
+const READ_AHEAD_KEYS_MIN: usize = 4;
+/// More would fill the disk's queue, and then the node's thread would wait.
+const READ_AHEAD_KEYS_MAX: usize = 64;
+/// The share of failed attempts is an average over about this many, in thousandths.
+const SHARE_WEIGHT: u32 = 16;
+/// Above this share, loaders get the records at once. To start a read of the disk costs more than to hand it over.
+const MISSED_PER_MILLE_MAX: u32 = 400;
+/// One record in this many is attempted even then, to notice a change.
+const PROBE_EVERY: u32 = 16;
+
+/// The other operations that wait for the same record.
+pub(crate) type Others = SmallVec<[Token; 2]>;
+
+/// The loads under way, as the node thread knows them.
+#[derive(Debug, Default)]
+pub(crate) struct Loads {
+    loads: FastMap<Token, (RecordKey, Others)>,
+    /// The loads that no write has overtaken.
+    newest: FastMap<RecordKey, Token>,
+}
+
+impl Loads {
+    /// Waits for a record; true if it must be asked for, under this token.
+    pub(crate) fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
+        if let Some(first) = self.newest.get(key)
+            && let Some((_, others)) = self.loads.get_mut(first)
+        {
+            others.push(token);
+            return false;
+        }
+        self.newest.insert(key.clone(), token);
+        self.loads.insert(token, (key.clone(), Others::new()));
+        true
+    }
+
+    pub(crate) fn is_under_way(&self, key: &RecordKey) -> bool {
+        !self.newest.is_empty() && self.newest.contains_key(key)
+    }
+
+    /// The record was written, so a load of it in flight is stale.
+    pub(crate) fn written(&mut self, key: &RecordKey) {
+        if !self.newest.is_empty() {
+            self.newest.remove(key);
+        }
+    }
+
+    /// Records were discarded, so all loads in flight are stale.
+    pub(crate) fn all_old(&mut self) {
+        self.newest.clear();
+    }
+
+    /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not
+    /// a load's.
+    pub(crate) fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
+        let (key, others) = self.loads.remove(&token)?;
+        let is_newest = self.newest.get(&key) == Some(&token);
+        if is_newest {
+            self.newest.remove(&key);
+        }
+        Some((is_newest.then_some(key), others))
+    }
+}
+
+/// Reads a record, and notes how long that took. One that it may not wait for is `Unreadable`.
+pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Option<Arc<Record>>, StoreError> {
+    let delay = lock(&shared.faults).read_delay;
+    if wait == Wait::Never && !delay.is_zero() {
+        return Err(StoreError::Unreadable);
+    }
+    let found = lock(&shared.unflushed).find(key.as_bytes());
+    if found.is_none()
+        && wait != Wait::Always
+        && let Some(record) = shared.read_ahead.take(key, &shared.tables)
+    {
+        return Ok(record);
+    }
+    let begun = Instant::now();
+    let stored = found.map_or_else(|| shared.tables.get(key.as_bytes(), wait), |found| found.read(wait))?;
+    std::thread::sleep(delay);
+    shared.pace.note(begun.elapsed());
+    let decoded = stored.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
+    decoded.map_err(|_| StoreError::Damaged)
+}
+
+/// The node's thread's own attempts at the records that are not cached.
+#[derive(Default)]
+pub(crate) struct InlineLoads {
+    /// The record of the last one, if that has failed. The core asks for it several times in a row.
+    missed: Option<RecordKey>,
+    /// Counts down from [`RECENT_LOADS`] after one that found a record.
+    found_lately: u32,
+    /// The same after one that would have waited for the disk.
+    missed_lately: u32,
+    /// The share of the last attempts that have failed.
+    missed_per_mille: u32,
+    /// The records that were not attempted since the last one that was.
+    skipped: u32,
+    /// So many of the next records were read ahead, and are attempted in any case.
+    ahead: Cell<usize>,
+}
+
+impl InlineLoads {
+    /// `None` if it would probably wait for the disk. What can't be read is left to a loader too, which says why.
+    pub(crate) fn load(&mut self, shared: &Shared, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        if self.missed.as_ref() == Some(key) {
+            return None;
+        }
+        let ahead = self.ahead.replace(self.ahead.get().saturating_sub(1));
+        if ahead == 0 && self.missed_per_mille > MISSED_PER_MILLE_MAX && self.skipped + 1 < PROBE_EVERY {
+            self.skipped += 1;
+            self.missed = Some(key.clone());
+            return None;
+        }
+        self.skipped = 0;
+        let wait = if shared.pace.is_quick() {
+            Wait::IfUnknown
+        } else {
+            Wait::Never
+        };
+        let loaded = load(shared, key, wait).ok();
+        self.missed = loaded.is_none().then(|| key.clone());
+        let missed = if loaded.is_none() { 1_000 } else { 0 };
+        self.missed_per_mille = (self.missed_per_mille * (SHARE_WEIGHT - 1) + missed) / SHARE_WEIGHT;
+        self.found_lately = self.found_lately.saturating_sub(1);
+        self.missed_lately = self.missed_lately.saturating_sub(1);
+        match loaded {
+            Some(Some(_)) => self.found_lately = RECENT_LOADS,
+            Some(None) => {}
+            None => (self.found_lately, self.missed_lately) = (RECENT_LOADS, RECENT_LOADS),
+        }
+        loaded
+    }
+
+    /// Begins with the records that will be asked for next, and are not cached. New keys are not worth it: filters
+    /// answer for them.
+    pub(crate) fn read_ahead<'a>(&self, shared: &Shared, keys: impl Iterator<Item = &'a RecordKey>) {
+        if self.found_lately == 0 {
+            return;
+        }
+        let keys: Arc<[RecordKey]> = keys.take(READ_AHEAD_KEYS_MAX).cloned().collect();
+        if keys.len() < READ_AHEAD_KEYS_MIN {
+            return;
+        }
+        self.ahead.set((self.ahead.get() + keys.len()).min(READ_AHEAD_KEYS_MAX));
+        let for_helper = Arc::clone(&keys);
+        let look_up = move |shared: &Shared| shared.read_ahead.look_up(&for_helper, &shared.tables);
+        shared.read_ahead_helper.hint(look_up);
+        if self.missed_lately > 0 {
+            shared.read_ahead.fetch(&keys, &shared.tables);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use torc_core::base::id::BucketId;
+    use torc_core::base::time::Hlc;
+
+    use super::*;
+    use crate::commit::testing::new_log;
+
+    #[test]
+    fn while_most_attempts_fail_few_are_made_and_all_again_once_they_succeed() {
+        let (_dir, shared, _writer) = new_log();
+        let mut inline = InlineLoads::default();
+        let mut loaded = |count| {
+            let keys = (0..count).map(|number| RecordKey::new(BucketId(2), number, b"k", b""));
+            keys.filter(|key| inline.load(&shared, key).is_some()).count()
+        };
+        assert_eq!(loaded(100), 100);
+        lock(&shared.faults).read_delay = Duration::from_secs(1);
+        (0..100).for_each(|_| shared.pace.note(Duration::from_secs(1)));
+        assert_eq!(loaded(100), 0);
+        lock(&shared.faults).read_delay = Duration::ZERO;
+        assert_eq!(loaded(u64::from(PROBE_EVERY)), 1);
+        loaded(500);
+        assert_eq!(loaded(100), 100);
+    }
+
+    #[test]
+    fn what_the_helper_has_found_is_used_unless_the_log_or_later_tables_have_another_record() {
+        let (_dir, shared, mut writer) = new_log();
+        let (tables, ahead) = (&shared.tables, &shared.read_ahead);
+        let record = |at| Record::partition_head(Hlc(at));
+        let flush = |key: &RecordKey, at| {
+            let item = Ok((key.to_bytes(), Some(codec::encode(&record(at)).into())));
+            tables.flush(std::iter::once(item)).expect("flushed");
+        };
+        for (number, expected) in [(0, 1), (1, 2), (2, 3)] {
+            let key = RecordKey::new(BucketId(2), number, b"", b"");
+            flush(&key, 1);
+            // Twice in a row caches the block, so the helper finds it on any file system.
+            (0..2).for_each(|_| drop(tables.get(key.as_bytes(), Wait::Always)));
+            ahead.look_up(std::slice::from_ref(&key), tables);
+            match expected {
+                1 => assert_eq!(ahead.take(&key, tables), Some(Some(record(1).into()))),
+                2 => flush(&key, 2),
+                _ => {
+                    let encode = |stored: &mut Vec<u8>| codec::encode_into(&record(3), stored);
+                    let written = writer.write_now(|batch| batch.store(key.as_bytes(), encode));
+                    written.expect("written");
+                }
+            }
+            assert_eq!(load(&shared, &key, Wait::IfUnknown), Ok(Some(record(expected).into())));
+        }
+    }
+}

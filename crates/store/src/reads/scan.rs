@@ -1,0 +1,388 @@
+//! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use itertools::Itertools;
+use torc_core::base::limits::PAGE_BYTES_MAX;
+use torc_core::model::causality::codec;
+use torc_core::model::hashes::{HashRange, PageHasher};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
+use torc_core::model::summary::{Summarize, Summarizer};
+
+use crate::base::lock::lock;
+use crate::base::priority::yield_if_due;
+use crate::base::ranges::within_bucket;
+use crate::shared::state::Shared;
+use crate::tables::trees::Entry;
+use crate::wal::memtable::Name;
+use crate::wal::unflushed::Found;
+use crate::wal::window::Window;
+
+/// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
+/// page ends early.
+const REMOVED_MAX: usize = 1_000;
+/// A page ends early when it has passed this many tombstones: about a millisecond's work.
+const TOMBSTONES_MAX: u64 = 4_000;
+/// A background scan passes so many names before it yields. Beside a saturating load pages are no longer, and their
+/// work must keep its floor.
+const UNYIELDING_NAMES: usize = 64;
+
+/// A range as it was when the scan was made. Any thread may read it later.
+pub(crate) struct Scan {
+    in_log: Arc<[(Name, Found)]>,
+    /// It has none of the names in the log.
+    in_tables: Box<dyn Iterator<Item = Entry> + Send>,
+    direction: Direction,
+    records_max: usize,
+    /// The range was cut here, because the log holds more names than the page needs.
+    rest: Option<Bytes>,
+}
+
+impl Scan {
+    /// Reads nothing from the disk yet.
+    pub(crate) fn new(range: Range, direction: Direction, records_max: usize, shared: &Shared) -> Self {
+        let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
+        let newest = unflushed.newest_number();
+        let mut names = unflushed.within(&range, direction);
+        // One record more than the page holds shows where the next page begins.
+        let mut records = 0..records_max;
+        let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
+        let in_log = in_log.take_while_inclusive(|(_, found)| found.place.is_removal() || records.next().is_some());
+        let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
+        let rest = names.next().map(|(name, _)| match (direction, in_log.last()) {
+            (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),
+            _ => Bytes::copy_from_slice(name),
+        });
+        // The tables may wait for the disk. The writer must not wait with them.
+        drop(names);
+        drop(unflushed);
+        let (newer, mut passed) = (Arc::clone(&in_log), 0);
+        let is_current = move |name: &[u8]| {
+            while let Some((newer, _)) = newer.get(passed) {
+                match direction.order(&newer[..], name) {
+                    Ordering::Less => passed += 1,
+                    order => return order.is_gt(),
+                }
+            }
+            true
+        };
+        let (start, end) = match direction {
+            Direction::Forwards => (&range.start, rest.as_deref().or(range.end.as_deref())),
+            Direction::Backwards => (rest.as_ref().unwrap_or(&range.start), range.end.as_deref()),
+        };
+        let in_tables = shared.tables.entries(start, end, direction, is_current);
+        if lock(&shared.unflushed).newest_number() != newest {
+            // The tables may hold a later commit than the names.
+            return Self::new(range.clone(), direction, records_max, shared);
+        }
+        Self {
+            in_log,
+            in_tables: Box::new(in_tables),
+            direction,
+            records_max,
+            rest,
+        }
+    }
+
+    pub(crate) fn forwards(range: &Range, records_max: u32, shared: &Shared) -> Self {
+        Self::new(range.clone(), Direction::Forwards, records_max as usize, shared)
+    }
+
+    /// Lends each name and what is stored under it, in order, until `visit` answers false. `None` is a tombstone.
+    pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
+        let (mut in_log, mut window) = (&self.in_log[..], Window::default());
+        loop {
+            // An error of the tables comes before any later name of the log, so no page has a hole.
+            let entry = self.in_tables.next().transpose()?;
+            let is_earlier = |name: &[u8]| {
+                let later = entry.as_ref().map(|(later, _)| &later[..]);
+                later.is_none_or(|later| self.direction.order(name, later).is_lt())
+            };
+            while let [(name, found), later @ ..] = in_log
+                && is_earlier(name)
+            {
+                in_log = later;
+                let later = later.iter().map(|(_, found)| found.place);
+                if !visit(name, found.read_through(&mut window, later)?) {
+                    return Ok(());
+                }
+            }
+            if !entry.is_some_and(|(name, stored)| visit(&name, stored.as_deref())) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
+    pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let mut page = ScanPage::default();
+        page.next = self.visit_page(bytes_max, passed, |name, stored| {
+            // Nobody can ask for a malformed name, so it is left out.
+            let Some(key) = RecordKey::from_bytes(name) else { return };
+            match codec::read(&Bytes::copy_from_slice(stored)) {
+                Ok(record) => page.records.push((key, record.into())),
+                Err(_) => page.damaged.push(key),
+            }
+        })?;
+        Ok(page)
+    }
+
+    /// The same for background work. Its records share one allocation, since none is kept for long. It passes all
+    /// tombstones again and again, and nobody waits for it, so those are not counted.
+    pub(crate) fn background_page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
+        let (mut page, mut places, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
+        page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
+            let Some(key) = RecordKey::from_bytes(name) else { return };
+            places.push((key, all.len()..all.len() + stored.len()));
+            all.extend_from_slice(stored);
+        })?;
+        let all = Bytes::from(all);
+        for (key, place) in places {
+            match codec::read(&all.slice(place)) {
+                Ok(record) => page.records.push((key, record.into())),
+                Err(_) => page.damaged.push(key),
+            }
+        }
+        Ok(page)
+    }
+
+    /// Reads a page for background work, and keeps its hashes.
+    pub(crate) fn hashes(self, ask: &HashRange) -> Result<ScanPage, StoreError> {
+        let (mut hasher, uncounted) = (PageHasher::new(ask), AtomicU64::new(0));
+        let next = self.visit_page(ask.bytes_max, &uncounted, |name, stored| hasher.add(name, stored))?;
+        Ok(hasher.finish(next))
+    }
+
+    /// Reads a page, and keeps only its summary.
+    pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let mut summarizer = Summarizer::new(ask);
+        let next = self.visit_page(PAGE_BYTES_MAX, passed, |name, stored| summarizer.add(name, stored))?;
+        Ok(summarizer.finish(next))
+    }
+
+    /// Lends the names and stored forms of a page, and answers where the next page begins.
+    fn visit_page(
+        mut self,
+        bytes_max: usize,
+        passed: &AtomicU64,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) -> Result<Option<Bytes>, StoreError> {
+        let (direction, records_max, mut next) = (self.direction, self.records_max, self.rest.take());
+        let (mut records, mut bytes, mut tombstones) = (0, 0, 0);
+        let mut last = Vec::new();
+        self.visit_while(|name, stored| {
+            let is_full = records > 0 && (records >= records_max || bytes >= bytes_max);
+            if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
+                next = Some(Bytes::copy_from_slice(match direction {
+                    Direction::Forwards => name,
+                    Direction::Backwards => &last,
+                }));
+                return false;
+            }
+            if records + tombstones as usize >= UNYIELDING_NAMES {
+                yield_if_due();
+            }
+            if direction == Direction::Backwards {
+                name.clone_into(&mut last);
+            }
+            match stored {
+                Some(stored) => {
+                    records += 1;
+                    bytes += stored.len();
+                    visit(name, stored);
+                }
+                None => tombstones += 1,
+            }
+            true
+        })?;
+        passed.fetch_add(tombstones, Relaxed);
+        Ok(next)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::BucketId;
+    use torc_core::base::time::{Hlc, Wall};
+    use torc_core::model::bucket::StorageClass;
+    use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
+    use torc_core::model::hashes::fingerprint;
+    use torc_core::model::storage::{StoreOp, StoreReply};
+    use torc_core::model::summary::Detail;
+
+    use super::*;
+    use crate::commit::testing::new_log;
+
+    /// Few records among many tombstones, some of them with separated values.
+    #[test]
+    fn a_page_passes_only_so_many_tombstones_and_the_pages_together_show_every_record() {
+        let (_dir, shared, _writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let record = |number: u64| {
+            let value = Value::plain(vec![number as u8; if number.is_multiple_of(2) { 5_000 } else { 5 }].into());
+            Record::Lww(LwwRecord {
+                payload: Payload::Value(value),
+                ..LwwRecord::default()
+            })
+        };
+        let stays = |number: &u64| number % 9_001 == 9_000;
+        let stored = |number| codec::encode(&record(if stays(&number) { number } else { 1 })).into();
+        let written = (0..40_000).map(|number| Ok((key(number).to_bytes(), Some(stored(number)))));
+        shared.tables.flush(written).expect("flushed");
+        let removed = (0..40_000).filter(|number| !stays(number));
+        let removed = removed.map(|number| Ok((key(number).to_bytes(), None)));
+        shared.tables.flush(removed).expect("flushed");
+        for direction in [Direction::Forwards, Direction::Backwards] {
+            let (mut rest, mut found) = (0..40_000, Vec::new());
+            while !rest.is_empty() {
+                let (bucket, start, end) = (BucketId(2), key(rest.start).to_bytes(), Some(key(rest.end).to_bytes()));
+                let scan = Scan::new(Range { bucket, start, end }, direction, 16, &shared);
+                let page = scan.page(usize::MAX, &shared.tombstones_passed).expect("readable");
+                let next = page.next.as_deref().and_then(RecordKey::from_bytes);
+                let before = rest.end - rest.start;
+                match (next, direction) {
+                    (Some(next), Direction::Forwards) => rest.start = next.hash64(),
+                    (Some(next), Direction::Backwards) => rest.end = next.hash64(),
+                    (None, _) => rest.start = rest.end,
+                }
+                let names = before - (rest.end - rest.start);
+                assert!((1..=TOMBSTONES_MAX + 1).contains(&names), "{names} names for one page");
+                found.extend(page.records);
+            }
+            let expected = direction.over(0..40_000).filter(stays);
+            assert!(
+                found
+                    .into_iter()
+                    .eq(expected.map(|number| (key(number), record(number).into())))
+            );
+        }
+    }
+
+    /// The scan waits for the reader. Of two fields that are set together meanwhile, it must not show only one.
+    #[test]
+    fn a_scan_that_is_read_late_shows_no_half_of_a_later_commit() {
+        let (_dir, shared, mut writer) = new_log();
+        let start = RecordKey::range_start(BucketId(2), 0);
+        let names = [b"a", b"b"].map(|field| Bytes::from([&start[..], field].concat()));
+        let flush = |stored: &'static str| {
+            let items = names.iter().map(|name| Ok((name.clone(), Some(stored.into()))));
+            shared.tables.flush(items).expect("flushed");
+        };
+        flush("old");
+        let written = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
+        written.expect("written");
+        let (bucket, end) = (BucketId(2), None);
+        let scan = Scan::new(Range { bucket, start, end }, Direction::Forwards, 10, &shared);
+        flush("new");
+        let mut shown = Vec::new();
+        let read = scan.visit_while(|_, stored| {
+            shown.extend(stored.map(Bytes::copy_from_slice));
+            true
+        });
+        assert_eq!((read, shown), (Ok(()), vec![Bytes::from("old"); 2]));
+    }
+
+    /// The record 3 has a clock that reading repairs, and the record 4 is damaged.
+    #[test]
+    fn hashes_are_those_of_the_records_as_read_and_only_the_records_that_another_node_lacks_come_along() {
+        let (_dir, shared, mut writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let stored = |number: u64| {
+            let mut record = LwwRecord {
+                payload: Payload::Value(Value::plain(vec![7; 10 + number as usize].into())),
+                ..LwwRecord::default()
+            };
+            record.timestamp.hlc = Hlc(if number == 3 { u64::MAX } else { 1 });
+            let mut stored = codec::encode(&Record::Lww(record));
+            *stored.iter_mut().nth_back(5).expect("a value") ^= u8::from(number == 4);
+            stored
+        };
+        let written = writer.write_now(|batch| {
+            (0..9).for_each(|number| _ = batch.store(key(number).as_bytes(), |into| into.extend(stored(number))));
+        });
+        written.expect("written");
+        let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+        let ask = HashRange::new(Range { bucket, start, end }, StorageClass::Disk, (6, usize::MAX));
+        let scan = || Scan::forwards(&ask.range, ask.records_max, &shared);
+        let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
+        assert_eq!(scan().background_page(usize::MAX).as_ref(), Ok(&page));
+
+        let hashed = scan().hashes(&ask).expect("readable");
+        let hash = |(key, record): &(RecordKey, Arc<Record>)| (key.clone(), codec::record_hash(key, record));
+        assert_eq!(hashed.hashes, page.records.iter().map(hash).collect_vec());
+        assert_eq!((hashed.records.len(), &hashed.damaged), (0, &vec![key(4)]));
+        assert_eq!(hashed.next, Some(key(6).to_bytes()));
+
+        let held = hashed.hashes[..3].iter().map(|(_, hash)| fingerprint(*hash));
+        let StoreOp::HashRange(beyond) = ask.clone().and_records_beyond(held.collect()) else {
+            panic!("the records must be hashed")
+        };
+        assert_eq!(scan().hashes(&beyond).expect("readable").records, page.records[3..]);
+    }
+
+    /// Of 300 names, the tables hold every second and the log every third. The log removes every fifth.
+    #[test]
+    fn a_summary_is_that_of_the_page_and_names_a_record_whose_value_is_damaged() {
+        let (_dir, shared, mut writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let stored = |number: u64, clock: u64| {
+            let mut record = LwwRecord {
+                payload: Payload::Value(Value::plain(vec![7; 10 + number as usize].into())),
+                ..LwwRecord::default()
+            };
+            record.timestamp.hlc = Hlc(clock);
+            let mut stored = codec::encode(&Record::Lww(record));
+            *stored.iter_mut().nth_back(5).expect("a value") ^= u8::from(number == 8);
+            stored
+        };
+        let in_tables = (0..300).step_by(2);
+        let in_tables = in_tables.map(|number| Ok((key(number).to_bytes(), Some(stored(number, 1).into()))));
+        shared.tables.flush(in_tables).expect("flushed");
+        let written = writer.write_now(|batch| {
+            for number in (0..300).step_by(3) {
+                batch.store(key(number).as_bytes(), |into| into.extend(stored(number, 2)));
+            }
+            (0..300)
+                .step_by(5)
+                .for_each(|number| _ = batch.remove(key(number).as_bytes()));
+        });
+        written.expect("written");
+        let held = (0..300_u64).filter(|number| (number % 2 == 0 || number % 3 == 0) && number % 5 != 0);
+        let held = held.collect_vec();
+        for (detail, records, counted) in [
+            (Detail::Nothing, 0, 0),
+            (Detail::Keys, 99, 0),
+            (Detail::Count(Wall(1)), 2, 97),
+        ] {
+            let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+            let ask = Summarize {
+                range: Range { bucket, start, end },
+                class: StorageClass::Disk,
+                records_max: 100,
+                detail,
+                clears: Vec::new(),
+            };
+            let scan = || Scan::new(ask.range.clone(), Direction::Forwards, 100, &shared);
+            let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
+            let clocks = page
+                .records
+                .iter()
+                .map(|(key, record)| (key.hash64(), record.as_lww().map(LwwRecord::highest)));
+            let sound = held[..100].iter().filter(|number| **number != 8);
+            assert!(clocks.eq(sound.map(|number| (*number, Some(Hlc(1 + u64::from(number % 3 == 0)))))));
+            let summary = scan().summary(&ask, &shared.tombstones_passed).expect("readable");
+            assert_eq!(
+                (&summary.damaged, &summary.next),
+                (&vec![key(8)], &Some(key(held[100]).to_bytes()))
+            );
+            assert_eq!(summary.records.len(), records);
+            assert_eq!(summary.summary.as_ref().map(|summary| summary.counted), Some(counted));
+            assert_eq!(StoreReply::Page(summary), ask.reduce(StoreReply::Page(page)));
+        }
+    }
+}

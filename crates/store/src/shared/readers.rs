@@ -1,0 +1,99 @@
+//! Reader thread pools, for reads that may wait for the disk and must block nothing else.
+
+use std::collections::VecDeque;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreError, StoreReply};
+
+use crate::base::lock::lock;
+use crate::shared::state::Shared;
+
+/// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the
+/// page cache.
+const WAITING_EACH: usize = 2;
+/// With so many reads waiting, none is added that nobody has asked for.
+const WAITING_HINTS_MAX: usize = 4;
+
+/// Gives the answer, if anybody waits for one.
+type Read = Box<dyn FnOnce(&Shared) -> Option<(Token, StoreReply)> + Send>;
+
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<Read>,
+    /// Those that have begun to run.
+    threads: usize,
+    /// Threads that sleep, and that nobody has woken yet.
+    idle: usize,
+    is_closed: bool,
+}
+
+/// Some threads and the reads that wait for them, bounded by the operations that the core admits.
+#[derive(Default)]
+pub(crate) struct Readers {
+    state: Mutex<State>,
+    arrived: Condvar,
+}
+
+impl Readers {
+    /// Answers `token` with what is read.
+    pub(crate) fn push(
+        &self,
+        token: Token,
+        read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static,
+    ) {
+        let answer = move |shared: &Shared| Some((token, read(shared).unwrap_or_else(StoreReply::Failed)));
+        self.add(lock(&self.state), Box::new(answer));
+    }
+
+    /// Does work that only makes later reads quicker, unless the threads are busy.
+    pub(crate) fn hint(&self, work: impl FnOnce(&Shared) + Send + 'static) {
+        let state = lock(&self.state);
+        if state.waiting.len() < WAITING_HINTS_MAX {
+            let unanswered = move |shared: &Shared| {
+                work(shared);
+                None
+            };
+            self.add(state, Box::new(unanswered));
+        }
+    }
+
+    fn add(&self, mut state: MutexGuard<'_, State>, read: Read) {
+        state.waiting.push_back(read);
+        let awake = state.threads.saturating_sub(state.idle);
+        if state.idle > 0 && state.waiting.len() > awake * WAITING_EACH {
+            state.idle -= 1;
+            drop(state);
+            self.arrived.notify_one();
+        }
+    }
+
+    /// Nobody asks any more; what waits is still read.
+    pub(crate) fn close(&self) {
+        lock(&self.state).is_closed = true;
+        self.arrived.notify_all();
+    }
+
+    /// What one thread does until the end.
+    pub(crate) fn run(&self, shared: &Shared) {
+        lock(&self.state).threads += 1;
+        let mut answers = Vec::new();
+        while let Some(read) = self.take() {
+            if let Some(answer) = read(shared) {
+                answers.push(answer);
+                shared.completions.stored(&mut answers);
+                answers.clear();
+            }
+        }
+    }
+
+    /// The next read, as soon as there is one; `None`: there will be no more.
+    fn take(&self) -> Option<Read> {
+        let mut state = lock(&self.state);
+        while state.waiting.is_empty() && !state.is_closed {
+            state.idle += 1;
+            state = self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+        state.waiting.pop_front()
+    }
+}

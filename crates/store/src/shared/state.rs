@@ -1,0 +1,77 @@
+//! State shared by a store's threads.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use crate::api::completions::Completions;
+use crate::api::options::Faults;
+use crate::api::stats::StoreStats;
+use crate::disk::read_latency::ReadPace;
+use crate::shared::readers::Readers;
+use crate::tables::read_ahead::ReadAhead;
+use crate::tables::trees::Tables;
+use crate::wal::log::Log;
+use crate::wal::queue::Queue;
+use crate::wal::unflushed::Unflushed;
+
+/// Lock order: whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
+pub(crate) struct Shared {
+    pub log: Log,
+    pub queue: Queue,
+    pub unflushed: Mutex<Unflushed>,
+    pub tables: Tables,
+    /// The threads for cache misses that wait for the disk.
+    pub loaders: Readers,
+    /// The thread for requests' long reads, one after the other.
+    pub reader: Readers,
+    /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
+    pub background: Readers,
+    /// The same for the scrub and for discards, which may take minutes.
+    pub checker: Readers,
+    pub pace: ReadPace,
+    /// The thread that looks up the keys of pipelines ahead of the node's thread.
+    pub read_ahead_helper: Readers,
+    pub read_ahead: ReadAhead,
+    pub completions: Arc<dyn Completions>,
+    pub faults: Mutex<Faults>,
+    /// What the threads have counted.
+    pub stats: Mutex<StoreStats>,
+    /// When the batch that is being written was begun.
+    pub batch_since: Mutex<Option<Instant>>,
+    /// Tombstones that requests' scans have skipped since garbage was last compacted away.
+    pub tombstones_passed: AtomicU64,
+    /// The disk has too little space for all writes.
+    pub is_space_short: AtomicBool,
+    /// Set by the writer, until the store is reopened.
+    pub out_of_service: AtomicBool,
+}
+
+impl Shared {
+    pub(crate) fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+        Self {
+            log,
+            queue: Queue::default(),
+            unflushed: Mutex::default(),
+            tables,
+            loaders: Readers::default(),
+            reader: Readers::default(),
+            background: Readers::default(),
+            checker: Readers::default(),
+            pace: ReadPace::default(),
+            read_ahead_helper: Readers::default(),
+            read_ahead: ReadAhead::default(),
+            completions,
+            faults: Mutex::default(),
+            stats: Mutex::default(),
+            batch_since: Mutex::default(),
+            tombstones_passed: AtomicU64::new(0),
+            is_space_short: AtomicBool::new(false),
+            out_of_service: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        self.out_of_service.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,45 @@
+//! Blob links: which value files each table points to. `lsm-tree` reads that from the table when it drops it, which an
+//! I/O error prevents. So it is read while the table is sound, and kept.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+
+use lsm_tree::blob_tree::{FragmentationEntry, FragmentationMap};
+use lsm_tree::{AbstractTree, AnyTree, Table, TableId};
+
+use crate::tables::error::guard;
+
+/// For each table, what becomes garbage with it.
+#[derive(Default)]
+pub(super) struct Links(BTreeMap<TableId, FragmentationMap>);
+
+impl Links {
+    /// Keeps those of these tables, and no others.
+    pub(crate) fn follow<'a>(&mut self, tables: impl Iterator<Item = &'a Table>) {
+        let mut before = std::mem::take(&mut self.0);
+        for table in tables {
+            let links = before.remove(&table.id()).or_else(|| read(table));
+            self.0.extend(links.map(|links| (table.id(), links)));
+        }
+    }
+
+    /// Lets `lsm-tree` read zeros in place of the table, which say that it points to no file. Adds what it does point
+    /// to to `garbage`.
+    pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
+        if let Some(handles) = &tree.tree_config().descriptor_table {
+            handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());
+        }
+        self.0.get(&table.id()).cloned().unwrap_or_default().merge_into(garbage);
+        Ok(())
+    }
+}
+
+fn read(table: &Table) -> Option<FragmentationMap> {
+    let mut links = FragmentationMap::default();
+    for file in guard(|| table.list_blob_file_references()).ok()?.unwrap_or_default() {
+        let values = FragmentationEntry::new(file.len, file.bytes, file.on_disk_bytes);
+        links.insert(file.blob_file_id, values);
+    }
+    Some(links)
+}

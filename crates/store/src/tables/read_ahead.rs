@@ -1,0 +1,99 @@
+//! Read-ahead for pipelines. The node's thread works through a pipeline's keys from the front, and a helper looks them
+//! up in the tables from the back. Neither waits for the other: what the helper has not found in time, the node's
+//! thread looks up itself.
+//!
+//! The helper reads only tables, and its results count only until those change. So a commit can't make one stale: the
+//! node's thread asks the memtables first, as for any load.
+
+use std::sync::{Arc, Mutex};
+
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::key::RecordKey;
+use twox_hash::XxHash3_64;
+
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::tables::trees::Tables;
+
+/// Keys share these by their hashes. Each holds a record of under 4 KiB, since longer ones are separated from the
+/// tables, and the helper does not read those.
+const SLOTS: usize = 256;
+
+#[derive(Default)]
+enum Slot {
+    #[default]
+    Empty,
+    /// One of the threads has begun with the key that has this hash.
+    Taken(u64),
+    /// What the tables held after so many changes.
+    Found {
+        key: RecordKey,
+        changes: u64,
+        record: Option<Arc<Record>>,
+    },
+}
+
+pub(crate) struct ReadAhead {
+    slots: Box<[Mutex<Slot>]>,
+}
+
+impl Default for ReadAhead {
+    fn default() -> Self {
+        Self {
+            slots: (0..SLOTS).map(|_| Mutex::default()).collect(),
+        }
+    }
+}
+
+impl ReadAhead {
+    /// The helper's part. A look-up that would wait for the disk finds nothing, but has the disk fetch its block.
+    pub(crate) fn look_up(&self, keys: &[RecordKey], tables: &Tables) {
+        for key in keys.iter().rev().filter(|key| self.claim(key)) {
+            let changes = tables.changes();
+            let stored = tables.get(key.as_bytes(), Wait::Never).ok();
+            let decoded = stored.and_then(|stored| stored.map(|stored| codec::read(&stored)).transpose().ok());
+            if let Some(record) = decoded {
+                let (slot, _) = self.slot(key);
+                let (key, record) = (key.clone(), record.map(Arc::new));
+                *lock(slot) = Slot::Found { key, changes, record };
+            }
+        }
+    }
+
+    /// Has the disk fetch the blocks of the keys that the helper has not reached, all at once.
+    pub(crate) fn fetch(&self, keys: &[RecordKey], tables: &Tables) {
+        for key in keys.iter().filter(|key| self.claim(key)) {
+            tables.fetch(key.as_bytes());
+        }
+    }
+
+    /// What the tables hold of a key, if the helper has found that out. From now on the helper skips the key.
+    pub(crate) fn take(&self, wanted: &RecordKey, tables: &Tables) -> Option<Option<Arc<Record>>> {
+        let (slot, hash) = self.slot(wanted);
+        let before = std::mem::replace(&mut *lock(slot), Slot::Taken(hash));
+        match before {
+            Slot::Found { key, changes, record } if key == *wanted && changes == tables.changes() => Some(record),
+            Slot::Found { .. } | Slot::Taken(_) | Slot::Empty => None,
+        }
+    }
+
+    /// False if the other thread has begun with the key.
+    fn claim(&self, wanted: &RecordKey) -> bool {
+        let (slot, hash) = self.slot(wanted);
+        let mut slot = lock(slot);
+        let is_taken = match &*slot {
+            Slot::Empty => false,
+            Slot::Taken(taken) => *taken == hash,
+            Slot::Found { key, .. } => key == wanted,
+        };
+        if !is_taken {
+            *slot = Slot::Taken(hash);
+        }
+        !is_taken
+    }
+
+    fn slot(&self, key: &RecordKey) -> (&Mutex<Slot>, u64) {
+        let hash = XxHash3_64::oneshot(key.as_bytes());
+        (&self.slots[hash as usize % SLOTS], hash)
+    }
+}

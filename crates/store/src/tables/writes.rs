@@ -1,0 +1,98 @@
+//! The two ways in which one tree gets new tables: a flush and a merge.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lsm_tree::compaction::CompactionStrategy;
+use lsm_tree::{AbstractTree, AnyTree, InternalValue, ValueType};
+
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::tables::error::{guard, unusable};
+use crate::tables::incremental_sync::trickling;
+use crate::tables::lookup::NEWEST;
+use crate::tables::tree::Tree;
+
+/// A manifest counts the runs of a level in one byte.
+const MANIFEST_RUNS_MAX: usize = 255;
+/// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these
+/// than of others.
+const VAIN_LOOK_UPS_MAX: usize = 64;
+
+/// A name and what is stored under it.
+pub(super) type Item = io::Result<(Bytes, Option<Bytes>)>;
+
+pub(super) fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> io::Result<bool> {
+    merge_by(tree, |tree| tree.compact(Arc::new(strategy), NEWEST))
+}
+
+pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>) -> io::Result<bool> {
+    let _alone = lock(&tree.merging);
+    let merged = tree.write(|tree| {
+        let before = tree.current_version().id();
+        trickling(&tree.tree_config().path, || compact(tree))?;
+        let is_merged = tree.current_version().id() != before;
+        if is_merged {
+            sync_blobs(tree)?;
+        }
+        Ok(is_merged)
+    });
+    tree.empty_trash();
+    match merged {
+        Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
+        merged => merged,
+    }
+}
+
+/// A name that was written and removed within one segment needs no tombstone, and queues and short expiries remove
+/// little else. Filters tell quickly that no table holds a name. Where tables do hold the names, only a few are looked
+/// up.
+pub(super) fn without_needless_tombstones(
+    tree: &Tree,
+    items: impl Iterator<Item = Item>,
+) -> impl Iterator<Item = Item> {
+    let (mut in_vain, mut removals) = (0_usize, 0_usize);
+    items.filter(move |item| {
+        let Ok((name, None)) = item else { return true };
+        removals += 1;
+        if in_vain == VAIN_LOOK_UPS_MAX && !removals.is_multiple_of(VAIN_LOOK_UPS_MAX) {
+            return true;
+        }
+        let found = guard(|| tree.read().find(0, name, Wait::Always));
+        let is_needed = !found.is_ok_and(|found| found.is_none_or(|found| found.is_tombstone()));
+        in_vain = if is_needed {
+            VAIN_LOOK_UPS_MAX.min(in_vain + 1)
+        } else {
+            in_vain.saturating_sub(1)
+        };
+        is_needed
+    })
+}
+
+pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Result<()> {
+    if tree.read().unmerged >= MANIFEST_RUNS_MAX {
+        return Err(unusable("too many of them wait for a merge"));
+    }
+    let number = tree.numbers.next();
+    let values = items.map(|item| {
+        let (name, stored) = item?;
+        Ok(match stored {
+            Some(stored) => InternalValue::from_components(&name[..], &stored[..], number, ValueType::Value),
+            None => InternalValue::new_tombstone(&name[..], number),
+        })
+    });
+    tree.write(|tree| {
+        if let Some((tables, blobs)) = trickling(&tree.tree_config().path, || tree.flush_to_tables(values))? {
+            sync_blobs(tree)?;
+            tree.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)?;
+        }
+        Ok(())
+    })
+}
+
+/// `lsm-tree` syncs files with separated values, but not their directory.
+fn sync_blobs(tree: &AnyTree) -> io::Result<()> {
+    File::open(tree.tree_config().path.join("blobs"))?.sync_all()
+}

@@ -1,0 +1,165 @@
+//! The sequence of segments that makes up the write-ahead log: beginning the next one, and releasing old ones.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+use crate::base::lock::lock;
+use crate::disk::files::open;
+use crate::wal::format::{Batch, Position, Salt};
+use crate::wal::segment::Segment;
+
+/// The files of the log.
+#[derive(Debug)]
+pub(crate) struct Log {
+    pub(super) dir: PathBuf,
+    pub salt: Salt,
+    /// Open, so that it can be synced when there are no more file handles.
+    pub(super) directory: File,
+    /// The oldest first.
+    pub(super) segments: Mutex<VecDeque<Arc<Segment>>>,
+    /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for
+    /// block allocation.
+    pub(super) spare: Mutex<Option<PathBuf>>,
+}
+
+impl Log {
+    /// Begins the next segment. Everything before it must be on the disk; may be called again if it fails.
+    pub(crate) fn begin(&self, end_before: Position) -> io::Result<Arc<Segment>> {
+        let number = end_before.segment() + 1;
+        let path = Segment::path(&self.dir, number);
+        if !path.try_exists()?
+            && let Some(spare) = lock(&self.spare).take()
+            && std::fs::rename(&spare, &path).is_err()
+        {
+            // A new file will do. Nothing else would remove the spare.
+            let _ = std::fs::remove_file(spare);
+        }
+        // The file of a failed try is used again: the segment before may point to it already.
+        let file = open(&path)?;
+        self.mark(&file, Position::new(number, 0), end_before)?;
+        file.sync_all()?;
+        self.directory.sync_all()?;
+        let segment = Arc::new(Segment::new(number, file));
+        if let Some(before) = self.segment(number - 1) {
+            // With this mark a start notices if the new file is lost.
+            self.mark(&before.file, end_before, Position::first_of(number))?;
+            before.file.sync_data()?;
+        }
+        lock(&self.segments).push_back(Arc::clone(&segment));
+        Ok(segment)
+    }
+
+    /// Writes a mark that says the log was durable up to `durable`. At a segment's start it says where the previous one
+    /// ended, or 0 if that one is no longer needed. After a segment's end it says that the next one has begun.
+    fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
+        file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
+    }
+
+    /// A segment that is still needed.
+    pub(crate) fn segment(&self, number: u32) -> Option<Arc<Segment>> {
+        let segments = lock(&self.segments);
+        segments.iter().find(|segment| segment.number == number).cloned()
+    }
+
+    /// The oldest segment with this number or a higher one.
+    pub(super) fn first_from(&self, number: u32) -> Option<Arc<Segment>> {
+        let segments = lock(&self.segments);
+        let stays = |segment: &&Arc<Segment>| !segment.is_going.load(Ordering::Relaxed);
+        segments
+            .iter()
+            .filter(stays)
+            .find(|segment| segment.number >= number)
+            .cloned()
+    }
+
+    /// The file of a segment.
+    pub(crate) fn path(&self, number: u32) -> PathBuf {
+        Segment::path(&self.dir, number)
+    }
+
+    /// The numbers of the damaged segments that no call before has given.
+    pub(crate) fn newly_damaged(&self) -> Vec<u32> {
+        let segments = lock(&self.segments);
+        let damaged = segments.iter().filter(|segment| segment.is_damaged());
+        let new = damaged.filter(|segment| !segment.is_damage_told.swap(true, Ordering::Relaxed));
+        new.map(|segment| segment.number).collect()
+    }
+
+    /// The segment that is being written. Whoever holds it keeps all later ones too.
+    pub(crate) fn newest(&self) -> Arc<Segment> {
+        Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
+    }
+
+    /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably:
+    /// an older one that came back after a crash would write old records over newer ones.
+    ///
+    /// Returns the files that it has deleted. Their space is free once they are closed.
+    pub(crate) fn release(&self) -> io::Result<Vec<File>> {
+        let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
+        let oldest_if_free = || {
+            let segments = lock(&self.segments);
+            let oldest = segments.front().filter(is_free)?;
+            // Under the lock, so that the scrub either holds the segment already or never gets it.
+            oldest.is_going.store(true, Ordering::Relaxed);
+            Some(oldest.number)
+        };
+        let mut deleted = Vec::new();
+        while let Some(number) = oldest_if_free() {
+            // If it fails, no later segment may go before it: a start refuses a log with a gap.
+            let is_kept = self.give_up(number)?;
+            let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
+            deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file));
+        }
+        Ok(deleted)
+    }
+
+    /// True if its file is kept as the spare. May be called again if it fails.
+    fn give_up(&self, number: u32) -> io::Result<bool> {
+        // The next segment must say that it is the first now. This takes a handle of its own: the system reports a
+        // failed write once per handle, and the writer must get that report.
+        let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
+        self.mark(&next, Position::new(number + 1, 0), Position::default())?;
+        next.sync_data()?;
+        let path = Segment::path(&self.dir, number);
+        let spare = self.dir.join(format!("{number:08x}.spare"));
+        let is_damaged = self.segment(number).is_some_and(|segment| segment.is_damaged());
+        let is_kept = lock(&self.spare).is_none() && !is_damaged;
+        let gone = if is_kept {
+            std::fs::rename(&path, &spare)
+        } else {
+            std::fs::remove_file(&path)
+        };
+        gone.or_else(|error| if path.try_exists()? { Err(error) } else { Ok(()) })?;
+        self.directory.sync_all()?;
+        if !is_damaged {
+            lock(&self.spare).get_or_insert(spare);
+        }
+        Ok(is_kept)
+    }
+
+    /// Gives the space of the spare back. If that fails, the next start does it.
+    pub(crate) fn remove_spare(&self) {
+        let spare = lock(&self.spare).take();
+        let _ = spare.map(std::fs::remove_file);
+    }
+
+    /// The length of these segments' files together.
+    pub(crate) fn bytes_of(&self, counts: impl Fn(&Segment) -> bool) -> u64 {
+        let segments = lock(&self.segments);
+        let counted = segments.iter().filter(|segment| counts(segment));
+        counted
+            .filter_map(|segment| Some(segment.file.metadata().ok()?.len()))
+            .sum()
+    }
+
+    /// What its files take on disk.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        let spare = lock(&self.spare).as_ref().and_then(|spare| spare.metadata().ok());
+        self.bytes_of(|_| true) + spare.map_or(0, |spare| spare.len())
+    }
+}

@@ -1,0 +1,162 @@
+//! The memtable: one WAL segment's names (storage keys), in table order, each with the position of its latest stored
+//! form.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
+
+use crate::base::allocation::allocated_bytes;
+use crate::wal::format::Spot;
+
+/// Names up to this length are kept in place, as in `RecordKey`.
+const IN_PLACE_BYTES: usize = 40;
+/// What an entry costs beside a longer name: 80 bytes, in nodes of which a third is empty.
+const ENTRY_BYTES: usize = 128;
+/// A sample that exceeds this many names is halved.
+const SAMPLE_MAX: usize = 256;
+
+/// The filter has a word for this many names, so it passes about one absent name in a hundred.
+const NAMES_PER_WORD: usize = 4;
+/// About as many of the shortest records fit into a segment.
+const NAMES_MAX: usize = 1 << 20;
+
+/// A name of a record or a fact.
+pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
+
+/// A name, preceded by its first sixteen bytes as a number that sorts the same. They hold the hash of a record's name,
+/// so a search mostly compares numbers.
+fn ranked(name: &[u8]) -> (u128, Name) {
+    let mut first = [0; 16];
+    let length = name.len().min(16);
+    first[..length].copy_from_slice(&name[..length]);
+    (u128::from_be_bytes(first), Name::from_slice(name))
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Memtable {
+    places: BTreeMap<(u128, Name), Spot>,
+    /// A blocked Bloom filter of the names, or empty. Most look-ups are of other names, and it costs them one access to
+    /// memory where the tree costs six.
+    filter: Vec<u64>,
+    /// What they take in memory, about.
+    pub bytes: usize,
+    /// How many of them are removed.
+    pub removals: usize,
+    /// About one of every `1 << halvings` names.
+    sample: Vec<Name>,
+    halvings: u32,
+}
+
+impl Memtable {
+    /// With a filter for as many names as take this much memory.
+    pub(crate) fn filtered(bytes_max: usize) -> Self {
+        Self {
+            filter: vec![0; (bytes_max / ENTRY_BYTES).min(NAMES_MAX) / NAMES_PER_WORD],
+            ..Self::default()
+        }
+    }
+
+    /// Notes what was written last.
+    pub(crate) fn insert(&mut self, name: &[u8], place: Spot) {
+        self.removals += usize::from(place.is_removal());
+        if let Some(before) = self.places.insert(ranked(name), place) {
+            self.removals -= usize::from(before.is_removal());
+            return;
+        }
+        if let Some((word, bits)) = self.in_filter(name) {
+            self.filter[word] |= bits;
+        }
+        self.bytes += ENTRY_BYTES;
+        if name.len() > IN_PLACE_BYTES {
+            self.bytes += allocated_bytes(name.len());
+        }
+        if self.is_sampled(name) {
+            self.sample.push(Name::from_slice(name));
+        }
+        if self.sample.len() > SAMPLE_MAX {
+            self.halvings += 1;
+            let mut sample = std::mem::take(&mut self.sample);
+            sample.retain(|name| self.is_sampled(name));
+            self.sample = sample;
+        }
+    }
+
+    /// The name's word, and its bits in that.
+    fn in_filter(&self, name: &[u8]) -> Option<(usize, u64)> {
+        let hash = XxHash3_64::oneshot(name);
+        let word = ((hash >> 32) as usize).checked_rem(self.filter.len())?;
+        Some((word, (0..4).fold(0, |bits, at| bits | 1 << (hash >> (6 * at) & 63))))
+    }
+
+    /// By a hash, since commits write their kinds of records in a fixed order.
+    fn is_sampled(&self, name: &[u8]) -> bool {
+        XxHash3_64::oneshot(name).trailing_zeros() >= self.halvings
+    }
+
+    /// Some of the names, and for how many each stands.
+    pub(crate) fn sample(&self) -> (Vec<Name>, u64) {
+        (self.sample.clone(), 1 << self.halvings)
+    }
+
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Spot> {
+        if self
+            .in_filter(name)
+            .is_some_and(|(word, bits)| self.filter[word] & bits != bits)
+        {
+            return None;
+        }
+        self.places.get(&ranked(name)).copied()
+    }
+
+    /// In order, from a name on.
+    pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
+        let places = self.places.range(ranked(name)..);
+        places.map(|((_, name), place)| (name, *place))
+    }
+
+    /// The names below `end`, the highest first.
+    pub(crate) fn below<'a>(&'a self, end: Option<&[u8]>) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
+        let places = self
+            .places
+            .range((Unbounded, end.map_or(Unbounded, |end| Excluded(ranked(end)))));
+        places.rev().map(|((_, name), place)| (name, *place))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::wal::format::Position;
+
+    /// Short ones, and such as begin alike for longer than a search compares at first.
+    fn name() -> impl Strategy<Value = Vec<u8>> {
+        let tail = vec(prop_oneof![Just(0_u8), Just(1), Just(255)], 0..4);
+        (0_usize..18, tail).prop_map(|(alike, tail)| [vec![7; alike], tail].concat())
+    }
+
+    proptest! {
+        #[test]
+        fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
+            let (mut names, mut model) = (Memtable::filtered(40 * ENTRY_BYTES), BTreeMap::new());
+            for (length, name) in written.iter().enumerate() {
+                let place = Spot { at: Position::first_of(1), bytes: length as u32 };
+                names.insert(name, place);
+                model.insert(name.clone(), place);
+            }
+            prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
+            prop_assert_eq!(names.removals, model.values().filter(|place| place.is_removal()).count());
+            prop_assert!(model.iter().all(|(name, place)| names.get(name) == Some(*place)));
+            prop_assert_eq!(names.get(&from), model.get(&from).copied());
+            let below = names.below(Some(&from)).map(|(name, _)| &name[..]);
+            prop_assert!(below.eq(model.keys().rev().filter(|name| **name < from).map(|name| &name[..])));
+            let found: Vec<_> = names.from(&from).map(|(name, place)| (name.to_vec(), place)).collect();
+            let expected: Vec<_> = model.range(from..).map(|(name, place)| (name.clone(), *place)).collect();
+            prop_assert_eq!(found, expected);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! How Raft logs lie in the write-ahead log: the names of their items, and the index of the live ones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torc_core::base::id::GroupId;
+
+use crate::wal::format::Spot;
+use crate::wal::memtable::Name;
+use crate::wal::segment::Segment;
+use crate::wal::unflushed::Found;
+
+/// What the names of their parts begin with.
+///
+/// ```text
+/// name:   | ff ff ff ff | 'l' | group u64 BE | kind u8 | entry's number u64 BE, else 0 |
+/// stored: | what the core keeps there | CRC32C u32 LE of all before |
+///
+/// kind 0  the head: start u64 LE and what the core says     kind 1  the snapshot     kind 2  an entry
+/// ```
+const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
+pub(crate) const HEAD: u8 = 0;
+pub(crate) const SNAPSHOT: u8 = 1;
+pub(crate) const ENTRY: u8 = 2;
+
+/// The live items of all Raft logs by name, each with its location. An item keeps its segment from being released.
+pub(crate) type RaftItems = BTreeMap<Name, Found>;
+
+/// True if it is the name of something that a group keeps.
+pub(crate) fn is_of_group(name: &[u8]) -> bool {
+    name.starts_with(&PREFIX)
+}
+
+pub(crate) fn name_of(group: GroupId, kind: u8, number: u64) -> Name {
+    let of_what = [&group.0.to_be_bytes()[..], &[kind], &number.to_be_bytes()].concat();
+    Name::from_slice(&[&PREFIX[..], &of_what].concat())
+}
+
+/// The inverse of [`name_of`].
+pub(crate) fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
+    let (group, rest) = name.strip_prefix(&PREFIX)?.split_first_chunk()?;
+    let (kind, number) = rest.split_first()?;
+    let number = u64::from_be_bytes(number.try_into().ok()?);
+    Some((GroupId(u64::from_be_bytes(*group)), *kind, number))
+}
+
+/// Notes items that are durable in this segment, in the order in which they were written.
+pub(crate) fn note_durable(live: &mut RaftItems, items: Vec<(Name, Spot)>, segment: &Arc<Segment>) {
+    for (name, place) in items {
+        match place.is_removal() {
+            true => live.remove(&name),
+            false => live.insert(name, Found::new(segment, place)),
+        };
+    }
+}
