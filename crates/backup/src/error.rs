@@ -33,3 +33,8 @@ impl Error {
         Self::Damaged { name, flaw }
     }
 }
+
+#[must_use]
+pub fn unknown_job() -> Error {
+    Error::Refused("the job was begun by another release of Torc; begin it again".into())
+}

@@ -6,32 +6,25 @@
 #![warn(unreachable_pub)]
 
 mod archive;
-mod cleanup;
-mod clock;
 mod error;
-mod files;
-mod folder;
-mod manifest;
-mod names;
-mod probe;
+mod format;
+mod fuzzing;
 pub mod restore;
-mod retention;
-mod s3;
 pub mod save;
-mod sealing;
-mod store;
-mod target;
+mod targets;
+mod task;
 mod verify;
-mod worker;
 
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Archive, Found, Listing};
-pub use clock::Clock;
+pub use archive::access::Archive;
+pub use archive::listing::{Found, Listing};
 pub use error::{Error, Result};
-pub use manifest::{Content, Manifest, SavedBucket};
-pub use sealing::{Keys, read_untrusted};
-pub use target::{Credentials, Target};
+pub use format::manifest::{Content, Manifest, SavedBucket};
+pub use format::sealing::Keys;
+pub use fuzzing::read_untrusted;
+pub use targets::settings::{Credentials, Target};
+pub use task::clock::Clock;
+pub use task::worker::{Ask, Worker};
 pub use verify::verify;
-pub use worker::{Ask, Worker};

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use torc_core::access::Secret;
 
-use crate::archive::{Archive, Listing};
+use crate::archive::access::Archive;
+use crate::archive::listing::Listing;
+use crate::archive::retention::expired;
 use crate::error::Error;
-use crate::retention::expired;
-use crate::sealing::Keys;
-use crate::target::Target;
-use crate::worker::Worker;
+use crate::format::sealing::Keys;
+use crate::targets::settings::Target;
+use crate::task::worker::Worker;
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -7,11 +7,11 @@ use torc_txn::feed::Record;
 use torc_txn::names::is_data;
 
 use crate::error::{Error, Result};
-use crate::files::Reader;
-use crate::manifest::{Content, File, Manifest, sum};
-use crate::restore::{decode, saved_users};
-use crate::sealing::random;
-use crate::worker::Worker;
+use crate::format::manifest::{Content, File, Manifest, sum};
+use crate::format::records::decode;
+use crate::format::sealing::random;
+use crate::task::record_files::Reader;
+use crate::task::worker::Worker;
 
 /// A new backup reads about so much of the earlier files that it needs, which are all of them if they are small.
 const SAMPLE_BYTES: u64 = 64 << 20;
@@ -29,7 +29,7 @@ pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Res
     let expected = sum(manifest.files().filter(is_wanted).map(|file| file.records));
     worker.progress().records_expected = Some(expected);
     if manifest.users.is_some() {
-        saved_users(manifest)?;
+        manifest.saved_users()?;
     }
     for saved in &manifest.buckets {
         let unknown = || Error::damaged(&manifest.path, "has settings that this release can't read");

@@ -2,20 +2,19 @@
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
-use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::cluster::ring::placement_hash;
-use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::causality::{Record, codec};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Import, Options, Target};
-use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
 use torc_txn::feed::Write;
 
 use crate::error::{Error, Result};
-use crate::files::Reader;
-use crate::manifest::SavedRange;
-use crate::worker::{Worker, options};
+use crate::format::manifest::SavedRange;
+use crate::format::records::decode;
+use crate::task::record_files::Reader;
+use crate::task::worker::{Worker, options};
 
 /// A round is sorted into the bucket's order, which differs from the backup's under a new name. It then has enough
 /// records of each partition to share a write.
@@ -91,19 +90,6 @@ impl Merged<'_> {
         self.records.next_if(|name| name == changed).await?;
         Ok(self.change.take())
     }
-}
-
-/// A record of a file with its key; `None` if the bucket would refuse it.
-pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
-    let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
-    let target = Target {
-        bucket: bucket.id,
-        key: Bytes::copy_from_slice(&name.partition_key()),
-        sort: Bytes::copy_from_slice(name.sort_key()),
-    };
-    let record = codec::read(record).ok()?;
-    let is_key = (1..=PARTITION_KEY_BYTES_MAX).contains(&target.key.len()) && target.sort.len() <= SORT_KEY_BYTES_MAX;
-    (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
 }
 
 fn import(records: Vec<(Target, Record)>) -> Command {

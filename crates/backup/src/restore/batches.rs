@@ -8,18 +8,15 @@ use futures_util::{TryStreamExt, stream};
 use torc_txn::feed::{Loader, Mark, Record};
 
 use crate::error::Result;
-use crate::files::Reader;
-use crate::manifest::{Manifest, SavedMark};
-use crate::restore::Source;
+use crate::format::manifest::SavedMark;
 use crate::restore::feed::{LiveFeed, SavedFeed};
-use crate::restore::until::Cut;
-use crate::worker::{Worker, refused};
+use crate::restore::source::Wanted;
+use crate::restore::until::cut::Cut;
+use crate::task::record_files::Reader;
+use crate::task::worker::{Worker, refused};
 
 /// Keeps an idle leader busy while the answers travel. Beside clients the node runs only a few of them at a time.
 const PAGES_AT_ONCE: usize = 32;
-
-/// A manifest, a bucket of it, and the last moment that is wanted.
-pub(super) type Wanted<'a> = (&'a Manifest, &'a Source, Option<u64>);
 
 pub(super) struct Batches<'a> {
     pub loader: Loader,

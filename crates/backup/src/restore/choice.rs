@@ -9,12 +9,12 @@ use torc_core::base::limits::CLOCK_AHEAD_MS_MAX;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::JobKind;
 
-use crate::archive::{Archive, Found, Listing, number_in};
+use crate::archive::access::Archive;
+use crate::archive::listing::{Found, Listing};
 use crate::error::{Error, Result};
-use crate::manifest::{Manifest, sum};
-use crate::restore::Request;
-use crate::restore::plan::selected;
-use crate::save::folder_of;
+use crate::format::manifest::{Manifest, sum};
+use crate::format::names::{folder_of, number_in};
+use crate::restore::request::{Request, selected};
 
 const LATEST: &str = "latest";
 /// So many other clusters are looked at, those with the newest backups.

@@ -8,9 +8,10 @@ use torc_core::model::bucket::{Bucket, Mode};
 use torc_txn::feed::{Call, Mark};
 
 use crate::error::Result;
-use crate::restore::batches::{Batches, Wanted};
-use crate::restore::until::Cut;
-use crate::worker::Worker;
+use crate::restore::batches::Batches;
+use crate::restore::source::Wanted;
+use crate::restore::until::cut::Cut;
+use crate::task::worker::Worker;
 
 /// A bucket may be replaced because it has lost its majority.
 const OLD_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);

@@ -5,9 +5,9 @@ use torc_core::base::id::BucketId;
 use torc_txn::feed::{Copied, Copier, Record};
 
 use crate::error::Result;
-use crate::files::Reader;
-use crate::manifest::SavedGroup;
-use crate::worker::{Worker, refused};
+use crate::format::manifest::SavedGroup;
+use crate::task::record_files::Reader;
+use crate::task::worker::{Worker, refused};
 
 pub(super) struct SavedFeed<'a> {
     reader: Reader<'a>,

@@ -1,305 +1,137 @@
-//! Plans a restore, and refuses what can't work before anything is loaded.
+//! The plan of a restore, which the cluster group stores with the job, and the steps that follow from it.
 
-use torc_core::access::TABLE_PREFIX;
-use torc_core::base::id::BucketId;
-use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{Progress, Task};
+use serde::{Deserialize, Serialize};
+use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
+use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Wanted;
-use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
+use torc_core::cluster::{Cluster, Command};
+use torc_core::model::bucket::{Bucket, Mode, POOL};
 
-use crate::archive::Archive;
-use crate::clock::{Clock, SKEW_MS_MAX};
 use crate::error::{Error, Result};
-use crate::manifest::{Binary, Content, Manifest, SavedBucket, sum};
-use crate::restore::choice::{Backups, Chosen};
-use crate::restore::{NewBucket, Plan, Source, Step, Tables, settings, users};
-use crate::save::folder_of;
-use crate::sealing::random;
+use crate::format::manifest::{Binary, Manifest, RANGES};
+use crate::restore::source::Source;
 
-#[derive(Clone, Debug, Default)]
-pub struct Request {
-    /// An ID, `CLUSTER_ID/ID`, or `latest`.
-    pub backup: String,
-    /// A bucket, `ddb.NAME` for a table or `ddb.` for all of those; `None` for everything.
-    pub bucket: Option<String>,
-    pub new_name: Option<String>,
-    pub replaces: bool,
-    pub adds_users: bool,
+/// What the node that begins a restore decides.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Plan {
+    /// The path of the backup's manifest.
+    pub manifest: String,
     pub takes_plain: bool,
     pub until_ms: Option<u64>,
-    /// Instead of the backup's.
-    pub wanted: Option<Wanted>,
+    pub replaces: bool,
+    /// The backup's users that the cluster lacked, if they are to be added.
+    pub users: Vec<String>,
+    /// Redis's databases and keyspace notifications are set as they were.
+    pub is_all: bool,
     pub bytes_per_second: u64,
+    pub(super) buckets: Vec<NewBucket>,
+    pub(super) tables: Option<Tables>,
 }
 
-#[derive(Clone, Debug)]
-pub struct Planned {
-    pub plan: Plan,
-    pub tasks: Vec<Task>,
-    pub manifest: Manifest,
-    /// Former and new names of the buckets and tables.
-    pub names: Vec<(String, String)>,
-    /// What all copies take together, at least and at most.
-    pub bytes: (u64, u64),
-    /// Sentences for the operator: what will differ from the backup, and which other backups may be meant.
-    pub notes: Vec<String>,
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct NewBucket {
+    pub source: Source,
+    /// With its new name and replication.
+    pub settings: Binary,
 }
 
-impl Request {
-    /// The command that does the same with another backup.
-    pub(super) fn command(&self, id: &str) -> String {
-        let mut words = vec![format!("torc restore {id}")];
-        words.push((self.bucket.as_ref()).map_or("--all".into(), |name| format!("--bucket {name:.300}")));
-        words.extend(self.new_name.iter().map(|name| format!("--as {name:.300}")));
-        let flags = [
-            (self.replaces, "--replace"),
-            (self.adds_users, "--users"),
-            (self.takes_plain, "--unencrypted"),
-        ];
-        words.extend(
-            flags
-                .into_iter()
-                .filter(|(is_given, _)| *is_given)
-                .map(|(_, flag)| flag.into()),
-        );
-        words.join(" ")
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Tables {
+    pub source: Source,
+    /// Former and new names; `None` for all under their own.
+    pub names: Option<Vec<(String, String)>>,
+    /// The replication and the groups that the pool gets, as in `Bucket::to_saved`. Release 0.3.0 ignores them.
+    #[serde(default)]
+    pub pool: Option<Binary>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Hide,
+    /// By its place in the plan.
+    Group(usize),
+    Tables,
+    Range(usize),
+    Publish,
+}
+
+impl Plan {
+    #[must_use]
+    pub fn steps(&self) -> Vec<Step> {
+        let modes = Vec::from_iter(self.settings().map(|(bucket, _)| bucket.mode));
+        let groups = (0..modes.len())
+            .filter(|at| modes[*at] == Mode::Consistent)
+            .map(Step::Group);
+        let ranges = (0..RANGES)
+            .filter(|_| modes.contains(&Mode::Available))
+            .map(Step::Range);
+        let loads = groups.chain(self.tables.iter().map(|_| Step::Tables)).chain(ranges);
+        [Step::Hide].into_iter().chain(loads).chain([Step::Publish]).collect()
     }
-}
 
-/// Plans by this machine's clock. `date` writes a time in RFC 3339.
-///
-/// # Errors
-/// Why it can't be done.
-pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
-    let backups = Backups::list(archive, cluster, Clock::default().now_ms(), date).await?;
-    backups.plan(request).await
-}
-
-impl Backups<'_> {
-    /// # Errors
-    /// Why the restore can't be done.
-    pub async fn plan(&self, request: &Request) -> Result<Planned> {
-        let (chosen, note) = self.to_restore(request).await?;
-        let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
-        planned.notes.extend(note);
-        Ok(planned)
+    #[must_use]
+    pub fn has_tables(&self) -> bool {
+        self.tables.is_some()
     }
-}
 
-fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
-    let manifest = &chosen.manifest;
-    let mut planned = Planned {
-        plan: Plan {
-            manifest: manifest.path.clone(),
-            takes_plain: request.takes_plain,
-            until_ms: request.until_ms,
-            replaces: request.replaces,
-            users: if request.adds_users {
-                users::missing(manifest, cluster)?
-            } else {
-                Vec::new()
+    /// The buckets that it creates.
+    pub fn settings(&self) -> impl Iterator<Item = (Bucket, Wanted)> {
+        (self.buckets.iter()).filter_map(|bucket| Bucket::from_saved(&bucket.settings.0))
+    }
+
+    /// While it is loaded a bucket has the widest limits, which nodes of release 0.3.0 apply to its records.
+    #[must_use]
+    pub fn to_hide(cluster: &Cluster, (bucket, wanted): (Bucket, Wanted)) -> JobChange {
+        let bucket = match bucket.mode {
+            Mode::Consistent => bucket,
+            Mode::Available => Bucket {
+                value_bytes_max: VALUE_BYTES_MAX_MAX,
+                siblings_max: SIBLINGS_MAX_MAX,
+                ..bucket
             },
-            is_all: request.bucket.is_none(),
-            bytes_per_second: request.bytes_per_second,
-            ..Plan::default()
-        },
-        tasks: Vec::new(),
-        manifest: manifest.clone(),
-        names: Vec::new(),
-        bytes: (0, 0),
-        notes: Vec::new(),
-    };
-    let mut contents = Vec::new();
-    for saved in selected(manifest, request)? {
-        let (source, content) = source(saved, chosen, cluster, request, date)?;
-        planned.add(saved, source, content, cluster, request)?;
-        contents.push((saved.id, content));
-    }
-    let (_, lost) = planned.plan.databases(cluster, manifest);
-    let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
-    planned.notes.extend(lost.into_iter().map(note));
-    let task = |step| Task {
-        stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
-        progress: Progress {
-            records_expected: Some(records_of(step, &contents)),
-            ..Progress::default()
-        },
-        ..Task::default()
-    };
-    planned.tasks = planned.plan.steps().into_iter().map(task).collect();
-    Ok(planned)
-}
-
-pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
-    let Some(name) = &request.bucket else {
-        return Ok(manifest.buckets.iter().collect());
-    };
-    let own = if name.starts_with(TABLE_PREFIX) { POOL } else { name };
-    let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
-    let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
-        // The feed may bring a later table.
-        (Some(table), Some(pool)) if !table.is_empty() && request.until_ms.is_none() => {
-            pool.tables.iter().any(|known| known == table)
-        }
-        _ => true,
-    };
-    found.filter(is_there).map(|bucket| vec![bucket]).ok_or_else(|| {
-        let (id, why) = (manifest.id(), manifest.missing.get(own).map(|why| format!(" ({why})")));
-        let why = why.unwrap_or_default();
-        Error::Refused(format!(
-            "the backup {id} lacks '{name:.300}'{why}; `torc backup list --json` shows what each has"
-        ))
-    })
-}
-
-fn source<'a>(
-    saved: &'a SavedBucket,
-    chosen: &'a Chosen,
-    cluster: &Cluster,
-    request: &Request,
-    date: fn(u64) -> String,
-) -> Result<(Source, &'a Content)> {
-    let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
-    let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    // A node of release 0.3.0 that writes the next manifest drops the other fields of the mark.
-    let first = |content: &Content| {
-        let mark = &content.group()?.first;
-        Some((mark.revision, mark.time_ms, mark.root.clone()))
-    };
-    let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
-    let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
-    let (manifest, content) = later.unwrap_or((manifest, &saved.content));
-    manifest.check_fits(cluster.features())?;
-    let refused = |text: String| Err(Error::Refused(text));
-    // Other dates are judged while the bucket is loaded, by the times in its feed.
-    let is_sound = |date_ms: u64| chosen.are_dates_sound && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
-    match (request.until_ms, content.group()) {
-        (Some(_), None) if request.bucket.is_some() => refused(format!(
-            "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
-        )),
-        (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_sound(group.first.date_ms()) => {
-            let first = date(group.first.date_ms());
-            refused(format!(
-                "this backup has '{name}' only from {first} on; name an earlier one, or `latest`"
-            ))
-        }
-        (Some(until_ms), Some(group)) if until_ms > group.last.date_ms() && !is_live && chosen.are_dates_sound => {
-            let last = date(group.last.date_ms());
-            refused(format!(
-                "'{name}' is known only up to {last}, since its feed went with it; leave --until out"
-            ))
-        }
-        _ => {
-            let settings = manifest.buckets.iter().find(|bucket| bucket.id == id);
-            let settings = settings.and_then(|saved| Bucket::from_saved(&saved.settings.0));
-            let was_split = settings.is_some_and(|(bucket, _)| bucket.groups > 0);
-            let is_split = was_split || (is_live && cluster.groups_of(BucketId(id)).next().is_some());
-            let manifest = manifest.path.clone();
-            Ok((
-                Source {
-                    manifest,
-                    id,
-                    is_live,
-                    is_split,
-                },
-                content,
-            ))
-        }
-    }
-}
-
-impl Planned {
-    fn add(
-        &mut self,
-        saved: &SavedBucket,
-        source: Source,
-        content: &Content,
-        cluster: &Cluster,
-        request: &Request,
-    ) -> Result<()> {
-        let unknown = || Error::damaged(&source.manifest, "has settings that this release can't read");
-        let (mut bucket, saved_wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
-        let mut wanted = request.wanted.clone().unwrap_or(saved_wanted.clone());
-        let is_on_disk = bucket.storage == StorageClass::Disk;
-        if saved.id == POOL_ID.0 {
-            let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == POOL);
-            let new = settings::pool_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
-            let pool = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
-            wanted = new.or(cluster.wanted_by(POOL_ID).cloned()).unwrap_or(wanted);
-            self.add_tables(source, content, request, pool)?;
-        } else {
-            let name = request.new_name.as_ref().unwrap_or(&saved.name);
-            if request.new_name.is_some() && !Bucket::is_name(name) {
-                return Err(Error::Refused(
-                    "a bucket's new name can have 1 to 64 of a-z, 0-9, _ and -".into(),
-                ));
-            } else if cluster.bucket_named(name).is_some() && !request.replaces {
-                let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
-                return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
-            }
-            (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
-            settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
-            let settings = Binary(bucket.to_saved(&wanted));
-            self.plan.buckets.push(NewBucket { source, settings });
-            self.names.push((saved.name.clone(), name.clone()));
-        }
-        // One table may be any part of the pool's files.
-        let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
-        let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64);
-        if is_whole && is_on_disk {
-            self.bytes.0 = sum([self.bytes.0, content.bytes_min().saturating_mul(copies)]);
-        }
-        for file in content.files() {
-            self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
-        }
-        Ok(())
-    }
-
-    fn add_tables(&mut self, source: Source, content: &Content, request: &Request, pool: Option<Binary>) -> Result<()> {
-        let table = |name: &String| Some(name.strip_prefix(TABLE_PREFIX)?.to_owned()).filter(|name| !name.is_empty());
-        let names = match (
-            request.bucket.as_ref().and_then(table),
-            request.new_name.as_ref().map(table),
-        ) {
-            (None, None) => None,
-            (Some(former), None) => Some(vec![(former.clone(), former)]),
-            (Some(former), Some(Some(name))) if torc_dynamodb::is_table_name(&name) => Some(vec![(former, name)]),
-            (Some(_), Some(Some(_))) => {
-                return Err(Error::Refused(
-                    "a table's name has 3 to 255 letters, digits, '-', '_' and '.'".into(),
-                ));
-            }
-            _ => {
-                return Err(Error::Refused(
-                    "one table at a time gets another name, as in --as ddb.Orders2".into(),
-                ));
-            }
         };
-        let all = content
-            .group()
-            .iter()
-            .flat_map(|pool| &pool.tables)
-            .map(|name| (name.clone(), name.clone()))
-            .collect();
-        let prefixed =
-            |(former, name): (String, String)| (format!("{TABLE_PREFIX}{former}"), format!("{TABLE_PREFIX}{name}"));
-        self.names
-            .extend(names.clone().unwrap_or(all).into_iter().map(prefixed));
-        self.plan.tables = Some(Tables { source, names, pool });
+        cluster.to_hide(bucket, wanted)
+    }
+
+    /// Tries to place its buckets, which may take seconds.
+    ///
+    /// # Errors
+    /// Why the cluster would refuse one.
+    pub fn check_placement(&self, cluster: &Cluster) -> Result<()> {
+        let mut trial = cluster.clone();
+        let apply = |trial: &mut Cluster, command, name: &str| {
+            trial.apply(trial.epoch() + 1, command).map(drop).map_err(|why| {
+                let advice = "--n and --placement replace the backup's settings";
+                Error::Refused(format!("bucket '{name}' can't be created: {why}; {advice}"))
+            })
+        };
+        for (bucket, wanted) in self.settings() {
+            let (name, is_hidden) = (bucket.name.clone(), true);
+            let command = trial.to_create(Bucket { is_hidden, ..bucket }, wanted);
+            apply(&mut trial, command, &name)?;
+        }
+        if let Some(command) = self.to_create_pool(&trial) {
+            apply(&mut trial, command, POOL)?;
+        }
+        // A hidden bucket does not count towards the most that a cluster can have.
+        for (bucket, wanted) in self.settings() {
+            let name = bucket.name.clone();
+            if let Some(old) = trial.bucket_named(&name).map(|old| old.id) {
+                apply(&mut trial, Command::Drop(old), &name)?;
+            }
+            let command = trial.to_create(bucket, wanted);
+            apply(&mut trial, command, &name)?;
+        }
         Ok(())
     }
-}
 
-fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
-    let (pool, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
-    let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));
-    match step {
-        Step::Hide | Step::Publish => 0,
-        Step::Group(at) => buckets.get(at).copied().map_or(0, content),
-        Step::Tables => pool.first().copied().map_or(0, content),
-        Step::Range(range) => {
-            let ranges = contents.iter().filter_map(|(_, content)| content.range(range));
-            sum(ranges.flat_map(|range| &range.records).map(|file| file.records))
+    #[must_use]
+    pub fn to_publish(&self, cluster: &Cluster, manifest: &Manifest) -> JobChange {
+        let (databases, _) = self.databases(cluster, manifest);
+        JobChange::Publish {
+            databases,
+            replaces: self.replaces,
+            limits: self.settings().map(|(bucket, _)| bucket).collect(),
         }
     }
 }

@@ -7,8 +7,9 @@ use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::{Bucket, Databases, POOL, POOL_ID};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::manifest::Manifest;
-use crate::restore::{Plan, Request};
+use crate::format::manifest::Manifest;
+use crate::restore::plan::Plan;
+use crate::restore::request::Request;
 
 /// Gives names to quorums that count more answers than the bucket will have copies. Once it has its former copies
 /// again, a name asks for no fewer answers than the number did.

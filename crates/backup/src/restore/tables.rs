@@ -8,11 +8,11 @@ use torc_dynamodb::{Response, Restore, RestoreStep, Schemas};
 use torc_txn::feed::{put_write, writes_in};
 
 use crate::error::{Error, Result};
-use crate::manifest::Manifest;
+use crate::format::manifest::Manifest;
 use crate::restore::batches::Batches;
-use crate::restore::until::Cut;
-use crate::restore::{Plan, Tables};
-use crate::worker::Worker;
+use crate::restore::plan::{Plan, Tables};
+use crate::restore::until::cut::Cut;
+use crate::task::worker::Worker;
 
 pub(super) async fn load(
     worker: &Worker,

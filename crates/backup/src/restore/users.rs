@@ -1,28 +1,18 @@
 //! Adds a backup's users that the cluster lacks. A user that it has stays as it is.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use torc_core::access::{Access, Change, Key, KeyHash, KeyId, User};
+use torc_core::access::{Change, Key, KeyHash, KeyId, User};
 use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
-use crate::manifest::Manifest;
-use crate::restore::Plan;
-use crate::sealing::random;
+use crate::format::manifest::Manifest;
+use crate::format::sealing::random;
+use crate::restore::plan::Plan;
 
 pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<String>> {
     let unsecured = || Error::Refused("this cluster is not secured, so it can have no users; leave --users out".into());
-    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, saved(manifest)?);
+    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, manifest.saved_users()?);
     let names = saved.keys().filter(|name| !access.users().contains_key(*name));
     Ok(names.map(|name| name.to_string()).collect())
-}
-
-pub(crate) fn saved(manifest: &Manifest) -> Result<BTreeMap<Arc<str>, User>> {
-    let lacks = "the backup has no users: only an encrypted one of a secured cluster has; leave --users out";
-    let users = manifest.users.as_ref().ok_or_else(|| Error::Refused(lacks.into()))?;
-    Access::users_from_saved(&users.0)
-        .ok_or_else(|| Error::damaged(&manifest.path, "has users that this release can't read"))
 }
 
 impl Plan {
@@ -35,7 +25,7 @@ impl Plan {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();
-        for (name, User { grants, keys }) in saved(manifest)? {
+        for (name, User { grants, keys }) in manifest.saved_users()? {
             let had = access.users().get(&name).map(|user| &user.keys);
             // An earlier run of this task may have begun with it.
             let is_ours = had.is_none_or(|had| !had.is_empty() && keys.starts_with(had));

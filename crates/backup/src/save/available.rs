@@ -14,10 +14,10 @@ use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_128;
 
 use crate::error::Result;
-use crate::files::{Reader, Writer};
-use crate::manifest::{RANGES, SavedRange};
-use crate::save::Destination;
-use crate::worker::{Worker, options};
+use crate::format::manifest::{RANGES, SavedRange};
+use crate::save::destination::Destination;
+use crate::task::record_files::{Reader, Writer};
+use crate::task::worker::{Worker, options};
 
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;

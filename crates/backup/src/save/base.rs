@@ -6,12 +6,14 @@ use std::cmp::Reverse;
 use futures_util::{StreamExt, stream};
 use torc_core::cluster::Cluster;
 
-use crate::archive::{Archive, Listing};
+use crate::archive::access::Archive;
+use crate::archive::listing::Listing;
 use crate::error::{Error, Result};
-use crate::manifest::{Manifest, sum};
-use crate::save::{Plan, folder_of};
-use crate::store::Failure;
-use crate::worker::Worker;
+use crate::format::manifest::{Manifest, sum};
+use crate::format::names::folder_of;
+use crate::save::plan::Plan;
+use crate::targets::request::Failure;
+use crate::task::worker::Worker;
 
 /// Differences of up to this size never call for a full backup. The feed between two backups lets a restore stop at
 /// any moment, and a full one has none.

@@ -5,12 +5,12 @@ use torc_core::model::bucket::POOL_ID;
 use torc_dynamodb::Schemas;
 use torc_txn::feed::{Call, Copied, Copier, Loader, Mark, Record, writes_in};
 
-use crate::clock;
 use crate::error::{Error, Result};
-use crate::files::Writer;
-use crate::manifest::SavedGroup;
-use crate::save::Destination;
-use crate::worker::refused;
+use crate::format::manifest::SavedGroup;
+use crate::save::destination::Destination;
+use crate::task::marks;
+use crate::task::record_files::Writer;
+use crate::task::worker::refused;
 
 pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
@@ -34,7 +34,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     loop {
         let replies;
         if copier.job() == (Call::Mark { kept_ms: feed_ms }).job() {
-            (saved.last, replies) = clock::mark(to.worker, bucket, copier.job()).await?;
+            (saved.last, replies) = marks::take(to.worker, bucket, copier.job()).await?;
         } else {
             replies = to.worker.call_feed(bucket, copier.job()).await?;
         }

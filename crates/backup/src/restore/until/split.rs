@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use torc_txn::feed::{Record, Written};
 use torc_txn::slots::SLOTS;
 
-use super::{JITTER_MS, LATE, Outside, date, offset};
-use crate::clock::SKEW_MS_MAX;
-use crate::manifest::SavedMark;
+use crate::format::manifest::SavedMark;
+use crate::restore::until::offsets::{JITTER_MS, LATE, Outside, date, offset};
+use crate::task::clock::SKEW_MS_MAX;
 
 #[derive(Clone, Debug)]
 pub(in crate::restore) struct SplitCut {

@@ -1,8 +1,12 @@
 //! Feeds that were written under wrong clocks. Times are in seconds, and a right date is `RIGHT` more than the time.
 
-use torc_txn::feed::{Position, put_write};
+use torc_txn::feed::{Position, Record, put_write};
 
-use super::*;
+use crate::format::manifest::SavedMark;
+use crate::restore::until::cut::Cut;
+use crate::restore::until::offsets::Outside;
+use crate::restore::until::split::SplitCut;
+use crate::restore::until::whole::Timeline;
 
 const RIGHT: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;

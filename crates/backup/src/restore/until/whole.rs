@@ -6,9 +6,9 @@
 
 use torc_txn::feed::Record;
 
-use super::{JITTER_MS, LATE, Outside, date, offset};
-use crate::clock::SKEW_MS_MAX;
-use crate::manifest::SavedMark;
+use crate::format::manifest::SavedMark;
+use crate::restore::until::offsets::{JITTER_MS, LATE, Outside, date, offset};
+use crate::task::clock::SKEW_MS_MAX;
 
 /// Bounds the memory. The last run takes all later records.
 const RUNS_MAX: usize = 1 << 16;

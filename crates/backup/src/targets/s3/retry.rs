@@ -12,9 +12,9 @@ use object_store::client::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::connector::{Connector, Fault, is_transient};
-use super::listing::readable_page;
-use crate::sealing::random;
+use crate::format::sealing::random;
+use crate::targets::s3::connector::{Connector, Fault, is_transient};
+use crate::targets::s3::listing::readable_page;
 
 /// An outage of this length fails no request. One attempt may take as long: a file of 8 MiB passes at 70 KB/s.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);

@@ -83,20 +83,6 @@ impl Keys {
     }
 }
 
-/// Reads bytes as each kind of file that a target may hold. For the fuzzer.
-pub fn read_untrusted(bytes: &[u8]) {
-    drop(Keys(vec![Secret::new("key")]).open("name", bytes));
-    drop(crate::manifest::Manifest::decode("c/f/i.manifest", bytes));
-    drop(crate::s3::readable_page(bytes));
-    let _ = crate::names::backup_of(&String::from_utf8_lossy(bytes));
-    crate::s3::read_untrusted_proxy(&String::from_utf8_lossy(bytes));
-    let mut loader = torc_txn::feed::Loader::new(Default::default(), None);
-    for (name, value) in torc_txn::feed::writes_in(&Bytes::copy_from_slice(bytes)).unwrap_or_default() {
-        let record = value.and_then(|value| torc_txn::feed::Record::from_stored(&name, &value));
-        let _ = record.map(|record| (record.written(), loader.push_feed(&record)));
-    }
-}
-
 fn unpack(frame: &[u8]) -> Option<Bytes> {
     let expected = zstd::zstd_safe::get_frame_content_size(frame).ok()??;
     let mut content = Vec::with_capacity(expected.min(32 << 20) as usize);

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::{HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 
-use super::Variables;
+use crate::targets::s3::variables::Variables;
 
 #[derive(Clone, Debug)]
 pub(super) struct Proxies {

@@ -5,10 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 
-use crate::archive::Archive;
+use crate::archive::access::Archive;
 use crate::error::{Error, Result};
-use crate::names::PROBE_PREFIX;
-use crate::sealing::{hex, random};
+use crate::format::names::PROBE_PREFIX;
+use crate::format::sealing::{hex, random};
 
 /// The file of a probe that is this old was left by a process that has ended.
 const STALE_MS: u64 = 86_400_000;

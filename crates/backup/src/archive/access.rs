@@ -1,19 +1,18 @@
 //! The backups at a target: writing, reading and listing their files.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::task::spawn_blocking;
-use torc_core::cluster::Cluster;
 
+use crate::archive::listing::Listing;
 use crate::error::{Error, Result};
-use crate::manifest::{File, Manifest};
-use crate::sealing::{FILE_BYTES_MAX, Keys, hex, random, sha256};
-use crate::store::{Entries, Failure, Store};
-use crate::target::Target;
+use crate::format::manifest::{File, Manifest};
+use crate::format::sealing::{FILE_BYTES_MAX, Keys, hex, random, sha256};
+use crate::targets::client::Store;
+use crate::targets::request::Failure;
+use crate::targets::settings::Target;
 
 #[derive(Clone)]
 pub struct Archive {
@@ -23,25 +22,6 @@ pub struct Archive {
     pub(crate) patience: Duration,
 }
 
-/// The files of backups at a target.
-#[derive(Clone, Debug, Default)]
-pub struct Listing(
-    /// The size of each file, and its date at the target in milliseconds since 1970.
-    pub(crate) BTreeMap<String, (u64, u64)>,
-    /// The folders that this node may not list, each with the reason.
-    BTreeMap<String, String>,
-);
-
-/// A backup whose manifest is listed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
-    pub path: String,
-    /// The id of its cluster.
-    pub cluster: String,
-    pub id: String,
-    pub is_verified: bool,
-}
-
 impl Archive {
     /// It waits for the target, and tasks wait for a bucket, for up to `patience`.
     ///
@@ -49,7 +29,7 @@ impl Archive {
     /// The folder is not there, or the settings for S3 can't be used. No connection is made yet.
     pub fn open(target: &Target, keys: Keys, patience: Duration) -> Result<Self> {
         Ok(Self {
-            store: target.open(patience)?,
+            store: Store::open(target, patience)?,
             name: target.name().into(),
             keys: Arc::new(keys),
             patience,
@@ -200,84 +180,4 @@ impl Archive {
 /// Compression and hashes take a processor for tens of milliseconds, in which the task can go on.
 async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     spawn_blocking(work).await.expect("it does not panic")
-}
-
-impl Listing {
-    fn add(&mut self, entries: Entries) {
-        let files = entries.files.into_iter();
-        (self.0).extend(files.map(|file| (file.path, (file.bytes, file.modified_ms))));
-        self.1.extend(entries.unreadable);
-    }
-
-    /// The folders whose backups it lacks, since this node may not list them; each with the reason.
-    pub fn unreadable(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.1.iter().map(|(folder, why)| (&**folder, &**why))
-    }
-
-    /// The newest of each cluster first. Their numbers tell the order, since a clock may have been wrong.
-    #[must_use]
-    pub fn backups(&self) -> Vec<Found> {
-        let found = |path: &String| {
-            let stem = path.strip_suffix(".manifest")?;
-            let [cluster, _, id] = Vec::from_iter(stem.split('/')).try_into().ok()?;
-            Some(Found {
-                path: path.clone(),
-                cluster: cluster.into(),
-                id: id.into(),
-                is_verified: self.0.contains_key(&format!("{stem}.verified")),
-            })
-        };
-        let mut all = Vec::from_iter(self.0.keys().filter_map(found));
-        all.sort_by_key(|found| (found.cluster.clone(), Reverse(number_in(&found.id))));
-        all
-    }
-
-    /// The backup of this ID, for a running cluster. Its `latest` is its last good one.
-    ///
-    /// # Errors
-    /// There is none.
-    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<Found> {
-        let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
-        self.find(
-            last_good.map_or(id, |(id, _)| id),
-            Some(&crate::save::folder_of(cluster)),
-        )
-    }
-
-    /// The backup of this ID; for `latest`, the newest verified one of the cluster with this id.
-    ///
-    /// # Errors
-    /// There is none.
-    pub fn find(&self, id: &str, cluster: Option<&str>) -> Result<Found> {
-        let all = self.backups();
-        // Without a cluster to ask, `latest` is clear if only one has backups here.
-        let only = all
-            .first()
-            .filter(|first| all.iter().all(|other| other.cluster == first.cluster));
-        let cluster = cluster.or(only.map(|only| &*only.cluster));
-        let is_latest = |found: &Found| id == "latest" && found.is_verified && Some(&*found.cluster) == cluster;
-        let is_named = |found: &Found| found.id == id || id.split_once('/') == Some((&found.cluster, &found.id));
-        if all.iter().filter(|found| is_named(found)).count() > 1 {
-            return Err(Error::Refused(
-                "several clusters have that ID; write CLUSTER_ID/ID".into(),
-            ));
-        }
-        let found = all.iter().find(|found| is_named(found) || is_latest(found));
-        found.cloned().ok_or_else(|| {
-            Error::Refused(match id {
-                "latest" => {
-                    "this cluster has no verified backup at the target; `torc backup list` shows the IDs of all".into()
-                }
-                _ => format!("the target has no backup '{id:.80}'; `torc backup list` shows the IDs of all"),
-            })
-        })
-    }
-}
-
-/// An ID is its time, a hyphen, and the number of the job before it.
-pub(crate) fn number_in(id: &str) -> u64 {
-    id.rsplit('-')
-        .next()
-        .and_then(|digits| digits.parse().ok())
-        .unwrap_or(0)
 }

@@ -2,11 +2,13 @@
 //! in its folder that it builds on, so no other manifest is needed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use torc_core::access::{Access, User};
 use torc_core::base::features;
 use torc_txn::feed::Mark;
 
@@ -179,6 +181,13 @@ impl Manifest {
     #[must_use]
     pub fn records(&self) -> u64 {
         sum(self.files().map(|file| file.records))
+    }
+
+    pub(crate) fn saved_users(&self) -> Result<BTreeMap<Arc<str>, User>> {
+        let lacks = "the backup has no users: only an encrypted one of a secured cluster has; leave --users out";
+        let users = self.users.as_ref().ok_or_else(|| Error::Refused(lacks.into()))?;
+        Access::users_from_saved(&users.0)
+            .ok_or_else(|| Error::damaged(&self.path, "has users that this release can't read"))
     }
 
     pub(crate) fn files(&self) -> impl Iterator<Item = &File> {

@@ -12,9 +12,9 @@ use torc_core::model::outcome::{Cause, Outcome};
 use torc_txn::feed::Refusal;
 use torc_txn::{Job, Replies};
 
-use crate::archive::Archive;
-use crate::clock::Clock;
+use crate::archive::access::Archive;
 use crate::error::{Error, Result};
+use crate::task::clock::Clock;
 
 /// What a record counts towards the pace beside its bytes, for the work of finding it.
 const RECORD_BYTES: u64 = 100;

@@ -13,10 +13,9 @@ use bytes::Bytes;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{getegid, geteuid, getgroups};
 
-use crate::archive::number_in;
-use crate::names;
-use crate::sealing::{FILE_BYTES_MAX, random};
-use crate::store::{Answer, Entries, Entry, Failure};
+use crate::format::names::{self, number_in};
+use crate::format::sealing::{FILE_BYTES_MAX, random};
+use crate::targets::request::{Answer, Entries, Entry, Failure};
 
 const GROUP_WRITES: u32 = 0o020;
 

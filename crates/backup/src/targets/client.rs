@@ -6,8 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::folder::Folder;
-use crate::s3::Bucket;
+use crate::error::{Error, Result};
+use crate::targets::folder::Folder;
+use crate::targets::request::{Answer, Entries, Entry, Failure, within};
+use crate::targets::s3::bucket::Bucket;
+use crate::targets::s3::variables::Variables;
+use crate::targets::settings::Target;
 
 #[derive(Clone)]
 pub(crate) struct Store {
@@ -21,41 +25,26 @@ pub(crate) enum Kind {
     S3(Arc<Bucket>),
 }
 
-pub(crate) struct Entry {
-    pub path: String,
-    pub bytes: u64,
-    /// By the target's clock, in milliseconds since 1970.
-    pub modified_ms: u64,
-}
-
-/// What a listing has found.
-#[derive(Default)]
-pub(crate) struct Entries {
-    pub files: Vec<Entry>,
-    /// The folders whose files are left out, each with the reason.
-    pub unreadable: Vec<(String, String)>,
-}
-
-/// Why a request has failed. A text ends with the remedy, if one is known.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    #[error("it is missing")]
-    Missing,
-    /// The file is listed, but in a storage class that can't be read.
-    #[error("it is archived, as in Glacier")]
-    Archived,
-    #[error("it has more than {} MiB", crate::sealing::FILE_BYTES_MAX >> 20)]
-    TooLarge,
-    /// This node lacks the right.
-    #[error("{0}")]
-    Denied(String),
-    #[error("{0}")]
-    Other(String),
-}
-
-pub(crate) type Answer<T> = Result<T, Failure>;
-
 impl Store {
+    /// Requests to S3 that fail are repeated for up to `patience`.
+    pub(crate) fn open(target: &Target, patience: Duration) -> Result<Self> {
+        // S3's retries end sooner, and say more.
+        let time_max = 3 * patience;
+        let kind = match target {
+            Target::Folder(path) => Folder::open(path).map(|folder| Kind::Folder(folder.into())),
+            Target::S3 { .. } => {
+                let bucket = Bucket::open(target, &Variables::of_process(), patience, time_max);
+                bucket.map(|bucket| Kind::S3(bucket.into())).map_err(Failure::Other)
+            }
+        };
+        let why = match kind {
+            Ok(kind) => return Ok(Self { kind, time_max }),
+            Err(Failure::Missing) => "is no folder that this node can read; create or mount it at every node".into(),
+            Err(failure) => format!("can't be used: {failure}"),
+        };
+        Err(Error::Target(format!("{} {why}", target.name())))
+    }
+
     /// The names of the clusters' folders.
     pub(crate) async fn clusters(&self) -> Answer<Vec<String>> {
         match &self.kind {
@@ -143,9 +132,4 @@ impl Store {
         let done = within(self.time_max, done).await?;
         done.unwrap_or_else(|error| Err(Failure::Other(error.to_string())))
     }
-}
-
-pub(crate) async fn within<T>(time_max: Duration, request: impl Future<Output = T>) -> Answer<T> {
-    let answer = tokio::time::timeout(time_max, request).await;
-    answer.map_err(|_| Failure::Other(format!("no answer in {} s", time_max.as_secs())))
 }

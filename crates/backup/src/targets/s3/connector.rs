@@ -20,9 +20,9 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::proxy::{Proxies, Proxy, place_of};
-use super::silence::Watched;
-use crate::sealing::FILE_BYTES_MAX;
+use crate::format::sealing::FILE_BYTES_MAX;
+use crate::targets::s3::proxy::{Proxies, Proxy, place_of};
+use crate::targets::s3::silence::Watched;
 
 /// For each address of a host.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);

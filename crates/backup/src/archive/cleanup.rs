@@ -8,10 +8,12 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
-use crate::archive::{Archive, Listing, number_in};
+use crate::archive::access::Archive;
+use crate::archive::listing::Listing;
+use crate::archive::retention;
 use crate::error::{Error, Result};
-use crate::store::Failure;
-use crate::{names, retention};
+use crate::format::names::{self, number_in};
+use crate::targets::request::Failure;
 
 const DELETES_AT_ONCE: usize = 16;
 /// A folder that can't be deleted holds up no other, unless it took this long to fail: then the target is down.

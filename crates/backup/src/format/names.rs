@@ -7,6 +7,8 @@
 //! probe-RANDOM.tmp                                               the file of a probe
 //! ```
 
+use torc_core::cluster::Cluster;
+
 pub(crate) const PROBE_PREFIX: &str = "probe-";
 
 pub(crate) fn is_cluster(name: &str) -> bool {
@@ -54,4 +56,18 @@ fn is_hex(text: &str) -> bool {
 
 fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// An ID is its time, a hyphen, and the number of the job before it.
+pub(crate) fn number_in(id: &str) -> u64 {
+    id.rsplit('-')
+        .next()
+        .and_then(|digits| digits.parse().ok())
+        .unwrap_or(0)
+}
+
+/// The name of a cluster's folder.
+#[must_use]
+pub fn folder_of(cluster: &Cluster) -> String {
+    format!("{:016x}", cluster.id())
 }

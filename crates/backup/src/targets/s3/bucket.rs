@@ -1,12 +1,4 @@
-//! A bucket of S3 as the target. `object_store` finds credentials and signs the requests. Only ListObjectsV2,
-//! GetObject, PutObject and DeleteObject are used, since other stores imitate no more than a part of S3.
-
-mod connector;
-mod listing;
-mod proxy;
-mod retry;
-mod silence;
-mod variables;
+//! The requests of a target, as calls of `object_store`.
 
 use std::time::Duration;
 
@@ -17,16 +9,13 @@ use object_store::path::Path;
 use object_store::{GetOptions, ListResult, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig};
 use torc_core::access::Secret;
 
-pub(crate) use listing::readable_page;
-pub(crate) use proxy::read_untrusted as read_untrusted_proxy;
-pub(crate) use variables::Variables;
-
-use crate::names;
-use crate::store::{Answer, Entries, Entry, Failure, within};
-use crate::target::{Credentials, Target};
-use connector::Connector;
-use proxy::Proxies;
-use retry::Retrying;
+use crate::format::names;
+use crate::targets::request::{Answer, Entries, Entry, Failure, within};
+use crate::targets::s3::connector::Connector;
+use crate::targets::s3::proxy::Proxies;
+use crate::targets::s3::retry::Retrying;
+use crate::targets::s3::variables::{self, Variables};
+use crate::targets::settings::{Credentials, Target};
 
 /// Of what the library and the server say in an error.
 const SAID_CHARS_MAX: usize = 900;

@@ -7,8 +7,8 @@ use tokio::task::JoinHandle;
 use torc_txn::feed::{Write, put_write, take_write};
 
 use crate::error::{Error, Result};
-use crate::manifest::File;
-use crate::worker::Worker;
+use crate::format::manifest::File;
+use crate::task::worker::Worker;
 
 /// A file ends after so many bytes. A task holds a few of them in memory.
 const FILE_BYTES: usize = 8 << 20;

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::archive::{Listing, number_in};
+use crate::archive::listing::Listing;
+use crate::format::names::number_in;
 
 /// So many verified full backups stay, however old they are.
 const FULLS_KEPT: usize = 2;

@@ -1,0 +1,98 @@
+//! The files that a listing of the target has found, and the backups among them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use torc_core::cluster::Cluster;
+
+use crate::error::{Error, Result};
+use crate::format::names::{folder_of, number_in};
+use crate::targets::request::Entries;
+
+/// The files of backups at a target.
+#[derive(Clone, Debug, Default)]
+pub struct Listing(
+    /// The size of each file, and its date at the target in milliseconds since 1970.
+    pub(crate) BTreeMap<String, (u64, u64)>,
+    /// The folders that this node may not list, each with the reason.
+    pub(super) BTreeMap<String, String>,
+);
+
+/// A backup whose manifest is listed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Found {
+    pub path: String,
+    /// The id of its cluster.
+    pub cluster: String,
+    pub id: String,
+    pub is_verified: bool,
+}
+
+impl Listing {
+    pub(super) fn add(&mut self, entries: Entries) {
+        let files = entries.files.into_iter();
+        (self.0).extend(files.map(|file| (file.path, (file.bytes, file.modified_ms))));
+        self.1.extend(entries.unreadable);
+    }
+
+    /// The folders whose backups it lacks, since this node may not list them; each with the reason.
+    pub fn unreadable(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.1.iter().map(|(folder, why)| (&**folder, &**why))
+    }
+
+    /// The newest of each cluster first. Their numbers tell the order, since a clock may have been wrong.
+    #[must_use]
+    pub fn backups(&self) -> Vec<Found> {
+        let found = |path: &String| {
+            let stem = path.strip_suffix(".manifest")?;
+            let [cluster, _, id] = Vec::from_iter(stem.split('/')).try_into().ok()?;
+            Some(Found {
+                path: path.clone(),
+                cluster: cluster.into(),
+                id: id.into(),
+                is_verified: self.0.contains_key(&format!("{stem}.verified")),
+            })
+        };
+        let mut all = Vec::from_iter(self.0.keys().filter_map(found));
+        all.sort_by_key(|found| (found.cluster.clone(), Reverse(number_in(&found.id))));
+        all
+    }
+
+    /// The backup of this ID, for a running cluster. Its `latest` is its last good one.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<Found> {
+        let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
+        self.find(last_good.map_or(id, |(id, _)| id), Some(&folder_of(cluster)))
+    }
+
+    /// The backup of this ID; for `latest`, the newest verified one of the cluster with this id.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn find(&self, id: &str, cluster: Option<&str>) -> Result<Found> {
+        let all = self.backups();
+        // Without a cluster to ask, `latest` is clear if only one has backups here.
+        let only = all
+            .first()
+            .filter(|first| all.iter().all(|other| other.cluster == first.cluster));
+        let cluster = cluster.or(only.map(|only| &*only.cluster));
+        let is_latest = |found: &Found| id == "latest" && found.is_verified && Some(&*found.cluster) == cluster;
+        let is_named = |found: &Found| found.id == id || id.split_once('/') == Some((&found.cluster, &found.id));
+        if all.iter().filter(|found| is_named(found)).count() > 1 {
+            return Err(Error::Refused(
+                "several clusters have that ID; write CLUSTER_ID/ID".into(),
+            ));
+        }
+        let found = all.iter().find(|found| is_named(found) || is_latest(found));
+        found.cloned().ok_or_else(|| {
+            Error::Refused(match id {
+                "latest" => {
+                    "this cluster has no verified backup at the target; `torc backup list` shows the IDs of all".into()
+                }
+                _ => format!("the target has no backup '{id:.80}'; `torc backup list` shows the IDs of all"),
+            })
+        })
+    }
+}

@@ -1,0 +1,7 @@
+//! The backups at a target: reading, writing, listing and deleting their files.
+
+pub(crate) mod access;
+mod cleanup;
+pub(crate) mod listing;
+mod probe;
+pub(crate) mod retention;

@@ -1,0 +1,21 @@
+//! Decodes the saved records of available buckets.
+
+use bytes::Bytes;
+use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::command::Target;
+use torc_core::model::key::RecordKey;
+
+/// A record of a file with its key; `None` if the bucket would refuse it.
+pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
+    let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
+    let target = Target {
+        bucket: bucket.id,
+        key: Bytes::copy_from_slice(&name.partition_key()),
+        sort: Bytes::copy_from_slice(name.sort_key()),
+    };
+    let record = codec::read(record).ok()?;
+    let is_key = (1..=PARTITION_KEY_BYTES_MAX).contains(&target.key.len()) && target.sort.len() <= SORT_KEY_BYTES_MAX;
+    (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
+}

@@ -1,0 +1,248 @@
+//! Plans a restore, and refuses what can't work before anything is loaded.
+
+use torc_core::access::TABLE_PREFIX;
+use torc_core::base::id::BucketId;
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::{Progress, Task};
+use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
+
+use crate::archive::access::Archive;
+use crate::error::{Error, Result};
+use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, sum};
+use crate::format::names::folder_of;
+use crate::format::sealing::random;
+use crate::restore::choice::{Backups, Chosen};
+use crate::restore::plan::{NewBucket, Plan, Step, Tables};
+use crate::restore::request::{Request, selected};
+use crate::restore::source::Source;
+use crate::restore::{settings, users};
+use crate::task::clock::{Clock, SKEW_MS_MAX};
+
+#[derive(Clone, Debug)]
+pub struct Planned {
+    pub plan: Plan,
+    pub tasks: Vec<Task>,
+    pub manifest: Manifest,
+    /// Former and new names of the buckets and tables.
+    pub names: Vec<(String, String)>,
+    /// What all copies take together, at least and at most.
+    pub bytes: (u64, u64),
+    /// Sentences for the operator: what will differ from the backup, and which other backups may be meant.
+    pub notes: Vec<String>,
+}
+
+/// Plans by this machine's clock. `date` writes a time in RFC 3339.
+///
+/// # Errors
+/// Why it can't be done.
+pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+    let backups = Backups::list(archive, cluster, Clock::default().now_ms(), date).await?;
+    backups.plan(request).await
+}
+
+impl Backups<'_> {
+    /// # Errors
+    /// Why the restore can't be done.
+    pub async fn plan(&self, request: &Request) -> Result<Planned> {
+        let (chosen, note) = self.to_restore(request).await?;
+        let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
+        planned.notes.extend(note);
+        Ok(planned)
+    }
+}
+
+fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+    let manifest = &chosen.manifest;
+    let mut planned = Planned {
+        plan: Plan {
+            manifest: manifest.path.clone(),
+            takes_plain: request.takes_plain,
+            until_ms: request.until_ms,
+            replaces: request.replaces,
+            users: if request.adds_users {
+                users::missing(manifest, cluster)?
+            } else {
+                Vec::new()
+            },
+            is_all: request.bucket.is_none(),
+            bytes_per_second: request.bytes_per_second,
+            ..Plan::default()
+        },
+        tasks: Vec::new(),
+        manifest: manifest.clone(),
+        names: Vec::new(),
+        bytes: (0, 0),
+        notes: Vec::new(),
+    };
+    let mut contents = Vec::new();
+    for saved in selected(manifest, request)? {
+        let (source, content) = source(saved, chosen, cluster, request, date)?;
+        planned.add(saved, source, content, cluster, request)?;
+        contents.push((saved.id, content));
+    }
+    let (_, lost) = planned.plan.databases(cluster, manifest);
+    let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
+    planned.notes.extend(lost.into_iter().map(note));
+    let task = |step| Task {
+        stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
+        progress: Progress {
+            records_expected: Some(records_of(step, &contents)),
+            ..Progress::default()
+        },
+        ..Task::default()
+    };
+    planned.tasks = planned.plan.steps().into_iter().map(task).collect();
+    Ok(planned)
+}
+
+fn source<'a>(
+    saved: &'a SavedBucket,
+    chosen: &'a Chosen,
+    cluster: &Cluster,
+    request: &Request,
+    date: fn(u64) -> String,
+) -> Result<(Source, &'a Content)> {
+    let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
+    let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
+    // A node of release 0.3.0 that writes the next manifest drops the other fields of the mark.
+    let first = |content: &Content| {
+        let mark = &content.group()?.first;
+        Some((mark.revision, mark.time_ms, mark.root.clone()))
+    };
+    let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
+    let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
+    let (manifest, content) = later.unwrap_or((manifest, &saved.content));
+    manifest.check_fits(cluster.features())?;
+    let refused = |text: String| Err(Error::Refused(text));
+    // Other dates are judged while the bucket is loaded, by the times in its feed.
+    let is_sound = |date_ms: u64| chosen.are_dates_sound && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
+    match (request.until_ms, content.group()) {
+        (Some(_), None) if request.bucket.is_some() => refused(format!(
+            "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
+        )),
+        (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_sound(group.first.date_ms()) => {
+            let first = date(group.first.date_ms());
+            refused(format!(
+                "this backup has '{name}' only from {first} on; name an earlier one, or `latest`"
+            ))
+        }
+        (Some(until_ms), Some(group)) if until_ms > group.last.date_ms() && !is_live && chosen.are_dates_sound => {
+            let last = date(group.last.date_ms());
+            refused(format!(
+                "'{name}' is known only up to {last}, since its feed went with it; leave --until out"
+            ))
+        }
+        _ => {
+            let settings = manifest.buckets.iter().find(|bucket| bucket.id == id);
+            let settings = settings.and_then(|saved| Bucket::from_saved(&saved.settings.0));
+            let was_split = settings.is_some_and(|(bucket, _)| bucket.groups > 0);
+            let is_split = was_split || (is_live && cluster.groups_of(BucketId(id)).next().is_some());
+            let manifest = manifest.path.clone();
+            Ok((
+                Source {
+                    manifest,
+                    id,
+                    is_live,
+                    is_split,
+                },
+                content,
+            ))
+        }
+    }
+}
+
+impl Planned {
+    fn add(
+        &mut self,
+        saved: &SavedBucket,
+        source: Source,
+        content: &Content,
+        cluster: &Cluster,
+        request: &Request,
+    ) -> Result<()> {
+        let unknown = || Error::damaged(&source.manifest, "has settings that this release can't read");
+        let (mut bucket, saved_wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
+        let mut wanted = request.wanted.clone().unwrap_or(saved_wanted.clone());
+        let is_on_disk = bucket.storage == StorageClass::Disk;
+        if saved.id == POOL_ID.0 {
+            let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == POOL);
+            let new = settings::pool_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
+            let pool = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
+            wanted = new.or(cluster.wanted_by(POOL_ID).cloned()).unwrap_or(wanted);
+            self.add_tables(source, content, request, pool)?;
+        } else {
+            let name = request.new_name.as_ref().unwrap_or(&saved.name);
+            if request.new_name.is_some() && !Bucket::is_name(name) {
+                return Err(Error::Refused(
+                    "a bucket's new name can have 1 to 64 of a-z, 0-9, _ and -".into(),
+                ));
+            } else if cluster.bucket_named(name).is_some() && !request.replaces {
+                let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
+                return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
+            }
+            (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
+            settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
+            let settings = Binary(bucket.to_saved(&wanted));
+            self.plan.buckets.push(NewBucket { source, settings });
+            self.names.push((saved.name.clone(), name.clone()));
+        }
+        // One table may be any part of the pool's files.
+        let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
+        let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64);
+        if is_whole && is_on_disk {
+            self.bytes.0 = sum([self.bytes.0, content.bytes_min().saturating_mul(copies)]);
+        }
+        for file in content.files() {
+            self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
+        }
+        Ok(())
+    }
+
+    fn add_tables(&mut self, source: Source, content: &Content, request: &Request, pool: Option<Binary>) -> Result<()> {
+        let table = |name: &String| Some(name.strip_prefix(TABLE_PREFIX)?.to_owned()).filter(|name| !name.is_empty());
+        let names = match (
+            request.bucket.as_ref().and_then(table),
+            request.new_name.as_ref().map(table),
+        ) {
+            (None, None) => None,
+            (Some(former), None) => Some(vec![(former.clone(), former)]),
+            (Some(former), Some(Some(name))) if torc_dynamodb::is_table_name(&name) => Some(vec![(former, name)]),
+            (Some(_), Some(Some(_))) => {
+                return Err(Error::Refused(
+                    "a table's name has 3 to 255 letters, digits, '-', '_' and '.'".into(),
+                ));
+            }
+            _ => {
+                return Err(Error::Refused(
+                    "one table at a time gets another name, as in --as ddb.Orders2".into(),
+                ));
+            }
+        };
+        let all = content
+            .group()
+            .iter()
+            .flat_map(|pool| &pool.tables)
+            .map(|name| (name.clone(), name.clone()))
+            .collect();
+        let prefixed =
+            |(former, name): (String, String)| (format!("{TABLE_PREFIX}{former}"), format!("{TABLE_PREFIX}{name}"));
+        self.names
+            .extend(names.clone().unwrap_or(all).into_iter().map(prefixed));
+        self.plan.tables = Some(Tables { source, names, pool });
+        Ok(())
+    }
+}
+
+fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
+    let (pool, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
+    let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));
+    match step {
+        Step::Hide | Step::Publish => 0,
+        Step::Group(at) => buckets.get(at).copied().map_or(0, content),
+        Step::Tables => pool.first().copied().map_or(0, content),
+        Step::Range(range) => {
+            let ranges = contents.iter().filter_map(|(_, content)| content.range(range));
+            sum(ranges.flat_map(|range| &range.records).map(|file| file.records))
+        }
+    }
+}

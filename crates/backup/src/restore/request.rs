@@ -1,0 +1,67 @@
+//! What an operator asks to be restored.
+
+use torc_core::access::TABLE_PREFIX;
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::POOL;
+
+use crate::error::{Error, Result};
+use crate::format::manifest::{Manifest, SavedBucket};
+
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// An ID, `CLUSTER_ID/ID`, or `latest`.
+    pub backup: String,
+    /// A bucket, `ddb.NAME` for a table or `ddb.` for all of those; `None` for everything.
+    pub bucket: Option<String>,
+    pub new_name: Option<String>,
+    pub replaces: bool,
+    pub adds_users: bool,
+    pub takes_plain: bool,
+    pub until_ms: Option<u64>,
+    /// Instead of the backup's.
+    pub wanted: Option<Wanted>,
+    pub bytes_per_second: u64,
+}
+
+impl Request {
+    /// The command that does the same with another backup.
+    pub(super) fn command(&self, id: &str) -> String {
+        let mut words = vec![format!("torc restore {id}")];
+        words.push((self.bucket.as_ref()).map_or("--all".into(), |name| format!("--bucket {name:.300}")));
+        words.extend(self.new_name.iter().map(|name| format!("--as {name:.300}")));
+        let flags = [
+            (self.replaces, "--replace"),
+            (self.adds_users, "--users"),
+            (self.takes_plain, "--unencrypted"),
+        ];
+        words.extend(
+            flags
+                .into_iter()
+                .filter(|(is_given, _)| *is_given)
+                .map(|(_, flag)| flag.into()),
+        );
+        words.join(" ")
+    }
+}
+
+pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
+    let Some(name) = &request.bucket else {
+        return Ok(manifest.buckets.iter().collect());
+    };
+    let own = if name.starts_with(TABLE_PREFIX) { POOL } else { name };
+    let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
+    let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
+        // The feed may bring a later table.
+        (Some(table), Some(pool)) if !table.is_empty() && request.until_ms.is_none() => {
+            pool.tables.iter().any(|known| known == table)
+        }
+        _ => true,
+    };
+    found.filter(is_there).map(|bucket| vec![bucket]).ok_or_else(|| {
+        let (id, why) = (manifest.id(), manifest.missing.get(own).map(|why| format!(" ({why})")));
+        let why = why.unwrap_or_default();
+        Error::Refused(format!(
+            "the backup {id} lacks '{name:.300}'{why}; `torc backup list --json` shows what each has"
+        ))
+    })
+}

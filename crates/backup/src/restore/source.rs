@@ -1,0 +1,33 @@
+//! The saved bucket from which a restore reads.
+
+use serde::{Deserialize, Serialize};
+use torc_core::base::id::BucketId;
+
+use crate::error::{Result, unknown_job};
+use crate::format::manifest::{Manifest, SavedGroup};
+
+/// A bucket of a backup.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Source {
+    /// With `until`, that of a later backup may have more of its feed.
+    pub manifest: String,
+    pub id: u32,
+    /// The cluster still has it, so its feed goes on beyond the backup.
+    pub is_live: bool,
+    /// Its feed comes from several groups.
+    #[serde(default)]
+    pub is_split: bool,
+}
+
+/// A manifest, a bucket of it, and the last moment that is wanted.
+pub(super) type Wanted<'a> = (&'a Manifest, &'a Source, Option<u64>);
+
+impl Source {
+    pub(super) fn saved<'a>(&self, manifest: &'a Manifest) -> Result<&'a SavedGroup> {
+        (manifest.bucket(self.id).and_then(|content| content.group())).ok_or_else(unknown_job)
+    }
+
+    pub(super) fn live(&self) -> Option<BucketId> {
+        self.is_live.then_some(BucketId(self.id))
+    }
+}

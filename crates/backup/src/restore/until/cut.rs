@@ -1,0 +1,105 @@
+//! The cut: which records of a feed lie before the moment of `--until`.
+
+use torc_core::base::id::BucketId;
+use torc_txn::feed::{Call, Mark, Record};
+
+use crate::error::{Error, Result};
+use crate::format::manifest::{SavedGroup, SavedMark};
+use crate::restore::feed::{LiveFeed, SavedFeed};
+use crate::restore::source::Wanted;
+use crate::restore::until::offsets::Outside;
+use crate::restore::until::split::SplitCut;
+use crate::restore::until::whole::{Timeline, WholeCut};
+use crate::task::clock::SKEW_MS_MAX;
+use crate::task::marks;
+use crate::task::worker::Worker;
+
+#[derive(Clone, Debug)]
+pub(in crate::restore) enum Cut {
+    Whole(WholeCut),
+    Split(Box<SplitCut>),
+}
+
+impl Cut {
+    /// `None` if no moment is wanted. It may read the whole feed.
+    pub(in crate::restore) async fn find(
+        worker: &Worker,
+        (manifest, source, until_ms): Wanted<'_>,
+    ) -> Result<Option<Self>> {
+        let Some(until_ms) = until_ms else { return Ok(None) };
+        let (saved, folder) = (source.saved(manifest)?, manifest.folder());
+        let mut last = saved.last.clone();
+        // Release 0.3.0 did not note its clock beside a date in the future.
+        if last.date_ms() > manifest.ended_ms.saturating_add(SKEW_MS_MAX) {
+            last.clock_ms = Some(manifest.ended_ms);
+        }
+        let found = if source.is_split {
+            let is_enough = (until_ms..=worker.clock.now_ms() + SKEW_MS_MAX).contains(&last.date_ms());
+            let live = match source.live().filter(|_| !is_enough) {
+                Some(bucket) => live_mark(worker, bucket).await.map(Some),
+                None => Ok(None),
+            };
+            let live = live.or_else(|error| {
+                if until_ms <= last.date_ms() {
+                    Ok(None)
+                } else {
+                    Err(error)
+                }
+            })?;
+            SplitCut::new(until_ms, &saved.first, &last, live).map(|cut| Self::Split(Box::new(cut)))
+        } else {
+            let (mut timeline, mut feed) = (
+                Timeline::new(until_ms, &saved.first),
+                SavedFeed::new(worker, folder, saved),
+            );
+            while let Some(records) = feed.next().await? {
+                records.iter().for_each(|record| timeline.on_record(record));
+            }
+            timeline.on_mark(&last);
+            if let Some(bucket) = source.live().filter(|_| !timeline.has_the_moment())
+                && let Err(error) = follow(&mut timeline, worker, saved, bucket).await
+                && timeline.cut(worker.clock.now_ms()).is_err()
+            {
+                return Err(error);
+            }
+            timeline.cut(worker.clock.now_ms()).map(Self::Whole)
+        };
+        let text = |outside| match (outside, source.is_live) {
+            (Outside::Before, _) => "lies before this backup; name an earlier one, or a later moment",
+            (Outside::After, true) => "is in the future; if this cluster's clocks are behind, set them right",
+            (Outside::After, false) => "lies after this backup, and the feed went with the bucket; leave --until out",
+        };
+        (found.map(Some)).map_err(|outside| Error::Refused(format!("the moment of --until {}", text(outside))))
+    }
+
+    /// Dates the next records. Those of a split bucket must end with a whole revision.
+    pub(in crate::restore) fn date(&mut self, records: &mut [Record]) {
+        match self {
+            Self::Whole(cut) => (records.iter_mut()).for_each(|record| record.wall_ms = cut.date_of(record)),
+            Self::Split(cut) => (records.chunk_by_mut(|a, b| a.position.revision == b.position.revision))
+                .for_each(|revision| cut.date(revision)),
+        }
+    }
+
+    pub(in crate::restore) fn dated(&self, mark: &SavedMark) -> Mark {
+        let wall_ms = match self {
+            Self::Whole(cut) => cut.date_at(mark.revision, mark.time_ms),
+            Self::Split(cut) => cut.date_of_mark(mark),
+        };
+        Mark { wall_ms, ..mark.into() }
+    }
+}
+
+async fn follow(timeline: &mut Timeline, worker: &Worker, saved: &SavedGroup, bucket: BucketId) -> Result<()> {
+    let mut feed = LiveFeed::after(saved, bucket);
+    while let Some(records) = feed.next(worker).await? {
+        records.iter().for_each(|record| timeline.on_record(record));
+    }
+    timeline.on_present(&live_mark(worker, bucket).await?);
+    Ok(())
+}
+
+async fn live_mark(worker: &Worker, bucket: BucketId) -> Result<SavedMark> {
+    let (mark, _) = marks::take(worker, bucket, Call::Mark { kept_ms: 0 }.job()).await?;
+    Ok(mark)
+}

@@ -1,0 +1,65 @@
+//! The plan of a backup, and the tasks that follow from it.
+
+use serde::{Deserialize, Serialize};
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::Task;
+use torc_core::model::bucket::Mode;
+
+use crate::format::manifest::RANGES;
+
+/// What the node that begins a backup decides. All durations are in milliseconds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Plan {
+    pub cluster_name: String,
+    pub is_full: bool,
+    /// The id of the key that encrypts all its files.
+    pub key: Option<String>,
+    pub full_every_ms: u64,
+    /// 0 deletes nothing.
+    pub keep_ms: u64,
+    /// How long consistent buckets are to keep their feed.
+    pub feed_ms: u64,
+    pub bytes_per_second: u64,
+    /// By id.
+    pub consistent: Vec<u32>,
+    pub available: Vec<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Choose,
+    Group(u32),
+    Range(usize),
+    Manifest,
+    Verify,
+}
+
+impl Plan {
+    /// Adds the cluster's buckets, and gives the job's tasks.
+    pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
+        for (bucket, _) in cluster.buckets() {
+            match bucket.mode {
+                Mode::Consistent => self.consistent.push(bucket.id.0),
+                Mode::Available => self.available.push(bucket.id.0),
+            }
+        }
+        let task = |step| Task {
+            stage: match step {
+                Step::Choose => 0,
+                Step::Group(_) | Step::Range(_) => 1,
+                Step::Manifest => 2,
+                Step::Verify => 3,
+            },
+            is_check: step == Step::Verify,
+            ..Task::default()
+        };
+        self.steps().into_iter().map(task).collect()
+    }
+
+    pub(super) fn steps(&self) -> Vec<Step> {
+        let groups = self.consistent.iter().copied().map(Step::Group);
+        let ranges = (0..RANGES).map(Step::Range).filter(|_| !self.available.is_empty());
+        let copies = [Step::Choose].into_iter().chain(groups).chain(ranges);
+        copies.chain([Step::Manifest, Step::Verify]).collect()
+    }
+}

@@ -1,0 +1,204 @@
+//! Runs the tasks of a backup.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use torc_core::base::id::BucketId;
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::{Job, Task};
+
+use crate::error::{Error, Result, unknown_job};
+use crate::format::manifest::{Binary, Content, File, Manifest, RANGES, SavedBucket, SavedGroup, SavedRange};
+use crate::format::names::{self, folder_of, number_in};
+use crate::save::destination::Destination;
+use crate::save::plan::{Plan, Step};
+use crate::save::{available, base, consistent};
+use crate::task::worker::Worker;
+use crate::verify::verify;
+
+/// The result of a copying task.
+#[derive(Serialize, Deserialize)]
+struct Copied {
+    index: File,
+    /// Later tasks don't wait for these buckets again.
+    missing: Vec<u32>,
+}
+
+/// What a copying task has saved, by the buckets' ids.
+#[derive(Default, Serialize, Deserialize)]
+struct Index {
+    groups: BTreeMap<u32, SavedGroup>,
+    ranges: BTreeMap<u32, SavedRange>,
+    missing: BTreeMap<u32, String>,
+}
+
+impl Plan {
+    /// Runs a task of the job, and gives its result. `cluster` is the node's view of this moment.
+    ///
+    /// # Errors
+    /// Why the backup has failed. The last task also fails if it is partial.
+    pub async fn run(&self, worker: &Worker, cluster: &Cluster, job: &Job, task: usize, now_ms: u64) -> Result<Bytes> {
+        let step = self.steps().get(task).copied().ok_or_else(unknown_job)?;
+        if worker.archive.keys.id() != self.key {
+            return Err(Error::Refused(
+                "the key has changed during the backup; begin it again".into(),
+            ));
+        } else if step == Step::Choose {
+            return self.prepare(worker, cluster, job, now_ms).await;
+        }
+        let base = match result::<Option<String>>(&job.tasks[0])? {
+            Some(path) => Some(worker.archive.manifest(&path, false).await?),
+            None => None,
+        };
+        let own_folder = format!("{}/{}", folder_of(cluster), job.backup);
+        let to = Destination {
+            worker,
+            folder: base.as_ref().map_or(&own_folder, Manifest::folder),
+            id: &job.backup,
+            base: base.as_ref(),
+        };
+        match step {
+            Step::Manifest => self.write_manifest(&to, cluster, job, now_ms).await?,
+            Step::Verify => self.conclude(&to, cluster, now_ms).await?,
+            _ => return self.copy(&to, cluster, job, step).await,
+        }
+        Ok(Bytes::new())
+    }
+
+    /// Makes room, chooses what to build on, and makes the backup's folder.
+    async fn prepare(&self, worker: &Worker, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<Bytes> {
+        let (archive, own) = (&worker.archive, folder_of(cluster));
+        let listing = archive.list_cluster(&own).await?;
+        archive.discard_before(&listing, &own, number_in(&job.backup)).await;
+        let base = base::choose(worker, self, cluster, &listing, now_ms).await?;
+        let own_folder = format!("{own}/{}", job.backup);
+        archive
+            .make_folder(base.as_deref().map_or(&own_folder, names::parent))
+            .await?;
+        Ok(json(&base))
+    }
+
+    async fn copy(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, step: Step) -> Result<Bytes> {
+        // A node of 0.3.0 makes no folder when it chooses. Once a task has written, a missing folder has gone.
+        if to.base.is_none() && !job.tasks.iter().any(|task| task.stage == 1 && task.result.is_some()) {
+            to.worker.archive.make_folder(to.folder).await?;
+        }
+        let done = job.tasks.iter().filter_map(|task| result::<Copied>(task).ok());
+        let (missing, mut index) = (Vec::from_iter(done.flat_map(|done| done.missing)), Index::default());
+        let is_own = |id: &u32| match step {
+            Step::Group(own) => *id == own,
+            _ => self.available.contains(id) && !missing.contains(id),
+        };
+        for (bucket, _) in cluster.buckets().filter(|(bucket, _)| is_own(&bucket.id.0)) {
+            let id = bucket.id.0;
+            let saved = match step {
+                Step::Range(range) => {
+                    (available::save(to, bucket, range).await).map(|it| drop(index.ranges.insert(id, it)))
+                }
+                _ => (consistent::save(to, bucket.id, self.feed_ms).await).map(|it| drop(index.groups.insert(id, it))),
+            };
+            match saved {
+                Ok(()) | Err(Error::Dropped) => {}
+                Err(why @ (Error::Unavailable(_) | Error::Lapsed)) => drop(index.missing.insert(id, why.to_string())),
+                Err(error) => return Err(error),
+            }
+        }
+        let put = (to.worker.archive.clone()).put_file(to.folder.into(), to.id.into(), json(&index).into(), 0);
+        Ok(json(&Copied {
+            index: put.await?,
+            missing: index.missing.into_keys().collect(),
+        }))
+    }
+
+    async fn write_manifest(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<()> {
+        let (archive, mut all, mut ranges) = (&to.worker.archive, Index::default(), BTreeMap::<u32, Vec<_>>::new());
+        for task in job.tasks.iter().filter(|task| task.stage == 1) {
+            let file = archive
+                .clone()
+                .file(to.folder.into(), result::<Copied>(task)?.index)
+                .await?;
+            let index: Index = serde_json::from_slice(&file).map_err(|_| unknown_job())?;
+            all.groups.extend(index.groups);
+            all.missing.extend(index.missing);
+            (index.ranges.into_iter()).for_each(|(id, range)| ranges.entry(id).or_default().push(range));
+        }
+        let (catalog, key) = (cluster.catalog(), archive.keys.id());
+        let databases = catalog
+            .databases()
+            .iter()
+            .map(|(number, name)| (*number, name.to_string()));
+        let mut manifest = Manifest {
+            version: Manifest::version_for(cluster.features()),
+            path: format!("{}/{}.manifest", to.folder, to.id),
+            cluster: self.cluster_name.clone(),
+            began_ms: job.began_ms,
+            ended_ms: now_ms,
+            full_began_ms: to.base.map_or(job.began_ms, |base| base.full_began_ms),
+            users: (cluster.access().filter(|_| key.is_some())).map(|access| Binary(access.saved_users())),
+            key,
+            buckets: Vec::new(),
+            missing: BTreeMap::new(),
+            databases: databases.collect(),
+            events: catalog.events(),
+        };
+        for &id in self.consistent.iter().chain(&self.available) {
+            // One that was dropped meanwhile is not missed.
+            let Some((bucket, wanted)) = catalog.bucket(BucketId(id)).zip(cluster.wanted_by(BucketId(id))) else {
+                continue;
+            };
+            let whole = ranges.remove(&id).filter(|ranges| ranges.len() == RANGES);
+            let content = (all.groups.remove(&id).map(Content::Consistent)).or(whole.map(Content::Available));
+            // A restore fills all of a split bucket's groups side by side, since no node may have room for the whole.
+            let mut saved = (**bucket).clone();
+            saved.groups = saved.groups.max(cluster.groups_of(saved.id).count() as u16);
+            let (name, settings) = (bucket.name.to_string(), Binary(saved.to_saved(wanted)));
+            match content {
+                Some(content) => manifest.buckets.push(SavedBucket {
+                    name,
+                    id,
+                    settings,
+                    content,
+                }),
+                None => drop(
+                    manifest
+                        .missing
+                        .insert(name, all.missing.remove(&id).unwrap_or_default()),
+                ),
+            }
+        }
+        archive.put_manifest(&manifest).await
+    }
+
+    async fn conclude(&self, to: &Destination<'_>, cluster: &Cluster, now_ms: u64) -> Result<()> {
+        let (archive, stem) = (&to.worker.archive, format!("{}/{}", to.folder, to.id));
+        let manifest = archive.manifest(&format!("{stem}.manifest"), false).await?;
+        verify(to.worker, &manifest, true).await?;
+        if !manifest.missing.is_empty() {
+            let lacks = manifest
+                .missing
+                .iter()
+                .map(|(name, why)| format!("bucket '{name}' ({why})"));
+            let lacks = Vec::from_iter(lacks).join(", ");
+            return Err(Error::Refused(format!(
+                "the backup is partial: it restores all but {lacks}"
+            )));
+        }
+        archive
+            .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
+            .await?;
+        archive.clean_up(&folder_of(cluster), to.id, self.keep_ms, now_ms).await;
+        Ok(())
+    }
+}
+
+fn json(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value)
+        .expect("the keys of its maps are numbers")
+        .into()
+}
+
+fn result<T: DeserializeOwned>(task: &Task) -> Result<T> {
+    serde_json::from_slice(task.result.as_deref().unwrap_or_default()).map_err(|_| unknown_job())
+}

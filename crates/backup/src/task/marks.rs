@@ -1,0 +1,28 @@
+//! Takes a mark of a consistent bucket's change feed, and dates it.
+
+use torc_core::base::id::BucketId;
+use torc_txn::feed::Mark;
+use torc_txn::{Job, Replies};
+
+use crate::error::Result;
+use crate::format::manifest::SavedMark;
+use crate::task::clock::SKEW_MS_MAX;
+use crate::task::worker::{Worker, refused};
+
+/// A mark is taken as its call begins, unless the call had to wait for a leader.
+const CALL_MS_MAX: u64 = 1_000;
+
+/// Runs a job that asks for a mark. In a bucket that may be split, dates never go back, so a clock that was ahead holds
+/// them in the future. The mark then gets this node's date too.
+pub(crate) async fn take(worker: &Worker, bucket: BucketId, job: Job) -> Result<(SavedMark, Replies)> {
+    let asked_ms = worker.clock.now_ms();
+    let replies = worker.call_feed(bucket, job).await?;
+    let clock_ms = asked_ms.max(worker.clock.now_ms().saturating_sub(CALL_MS_MAX));
+    let mark = Mark::of(&replies).map_err(refused)?;
+    let saved = SavedMark {
+        clock_ms: (mark.wall_ms > clock_ms + SKEW_MS_MAX).then_some(clock_ms),
+        group_times: Mark::group_times_of(&replies).map_err(refused)?,
+        ..mark.into()
+    };
+    Ok((saved, replies))
+}
