@@ -7,7 +7,7 @@ use std::path::Path;
 use torc_core::model::storage::{BootState, Direction, StoreError};
 
 use crate::api::error::OpenError;
-use crate::commit::raft_logs::Groups;
+use crate::commit::raft_logs::RaftLogs;
 use crate::commit::writer::Writer;
 use crate::metadata::{self, Facts};
 use crate::reads::scan::Scan;
@@ -17,7 +17,7 @@ use crate::shared::state::Shared;
 pub(crate) fn boot(
     dir: &Path,
     shared: &Shared,
-    groups: &mut Groups,
+    raft_logs: &mut RaftLogs,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
     // A read that merely fails is no damage: `--rebuild` would set sound data aside.
@@ -30,16 +30,16 @@ pub(crate) fn boot(
     let changed = facts.boot(nonce | 1);
     let written = writer.write_now(|batch| changed.iter().for_each(|fact| fact.write(batch)));
     written.map_err(OpenError::io(dir))?;
-    let logs = groups.read_all();
+    let logs = raft_logs.read_all();
     facts.state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
     Ok(facts.state)
 }
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
-    let (mut facts, mut is_sound) = (Facts::default(), true);
+    let (mut facts, mut is_valid) = (Facts::default(), true);
     Scan::new(metadata::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
-        is_sound = value.is_none_or(|value| facts.read(name, value).is_some());
-        is_sound
+        is_valid = value.is_none_or(|value| facts.read(name, value).is_some());
+        is_valid
     })?;
-    is_sound.then_some(facts).ok_or(StoreError::Damaged)
+    is_valid.then_some(facts).ok_or(StoreError::Damaged)
 }

@@ -71,7 +71,7 @@ impl Directory {
         let _lock = lock(&dir)?;
         let (salt, is_new) = match salt_if_ours(options)? {
             Some(salt) => (salt, false),
-            None => (begin_anew(options).map_err(OpenError::io(&dir))?, true),
+            None => (create_identity(options).map_err(OpenError::io(&dir))?, true),
         };
         Ok(Self {
             dir,
@@ -100,7 +100,7 @@ impl Directory {
 }
 
 /// Removes what an interrupted start has left, and writes an identity that is not in force yet.
-fn begin_anew(options: &StoreOptions) -> io::Result<Salt> {
+fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
     let StoreOptions { dir, cluster, node, .. } = options;
     if dir.join(STORE).exists() {
         std::fs::remove_dir_all(dir.join(STORE))?;

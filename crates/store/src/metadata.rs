@@ -46,13 +46,13 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// k  a hint                 node u32, a name            since                            the stored form of the record
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Stored {
+pub(crate) struct StoredFact {
     name: Vec<u8>,
     /// Empty: the fact is removed.
     value: Vec<u8>,
 }
 
-impl Stored {
+impl StoredFact {
     fn new(kind: u8, of_what: &[u8], words: &[u64], rest: &[u8]) -> Self {
         let mut value = vec![VERSION, words.len() as u8];
         value.extend(words.iter().flat_map(|word| word.to_le_bytes()));
@@ -89,52 +89,54 @@ pub(crate) fn is_fact(name: &[u8]) -> bool {
 }
 
 /// The stored form of what the core asks to keep.
-pub(crate) fn stored(meta: &Meta) -> Stored {
+pub(crate) fn stored(meta: &Meta) -> StoredFact {
     match meta {
-        Meta::Incarnation(incarnation) => Stored::new(b'i', &[], &[*incarnation], &[]),
+        Meta::Incarnation(incarnation) => StoredFact::new(b'i', &[], &[*incarnation], &[]),
         Meta::Peer(node, memory) => {
             let [a, b, c, d] = memory.heard;
             let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
-            Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
+            StoredFact::new(b'p', &node.0.to_be_bytes(), &words, &[])
         }
-        Meta::ClockMark(mark) => Stored::new(b'p', &CLOCK_MARK_PEER.0.to_be_bytes(), &[mark.0, 0, 0, 0, 0, 0, 0], &[]),
-        Meta::ReplicaState(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
+        Meta::ClockMark(mark) => {
+            StoredFact::new(b'p', &CLOCK_MARK_PEER.0.to_be_bytes(), &[mark.0, 0, 0, 0, 0, 0, 0], &[])
+        }
+        Meta::ReplicaState(partition, bucket, None) => StoredFact::removed(b'c', &of_place(*partition, *bucket)),
         Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
             let (number, _) = (1..)
                 .zip(REPLICA_STATES)
                 .find(|(_, it)| it == replica_state)
                 .expect("listed");
-            Stored::new(b'c', &of_place(*partition, *bucket), &[number], &[])
+            StoredFact::new(b'c', &of_place(*partition, *bucket), &[number], &[])
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
-            Stored::new(b'k', &of_hint(hint.replica, &hint.key), &[hint.since.0], &record)
+            StoredFact::new(b'k', &of_hint(hint.replica, &hint.key), &[hint.since.0], &record)
         }
-        Meta::Delivered(replica, key) => Stored::removed(b'k', &of_hint(*replica, key)),
+        Meta::Delivered(replica, key) => StoredFact::removed(b'k', &of_hint(*replica, key)),
         Meta::Collected(partition, bucket, generation) => {
             let words = [generation.pinned, generation.collected, generation.epoch.0];
-            Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
+            StoredFact::new(b'g', &of_place(*partition, *bucket), &words, &[])
         }
         Meta::Scrub(memory) => {
             let words = [memory.begun.0, memory.ended.map_or(u64::MAX, |ended| ended.0)];
             let position = memory.position.as_ref().map(|position| [&[1], &position[..]].concat());
-            Stored::new(b's', &[], &words, &position.unwrap_or(vec![0]))
+            StoredFact::new(b's', &[], &words, &position.unwrap_or(vec![0]))
         }
     }
 }
 
 /// The stored form of a clean-shutdown marker, and of the Merkle trees that belong to it.
-pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
+pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> StoredFact {
     let words = [marker.actor_epoch.0, marker.key_epoch, marker.hlc.0, marker.incarnation];
-    Stored::new(b'm', &[], &words, trees)
+    StoredFact::new(b'm', &[], &words, trees)
 }
 
 /// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was
 /// cleared.
-pub(crate) fn stored_head(head: &Write) -> Stored {
+pub(crate) fn stored_head(head: &Write) -> StoredFact {
     match head.record.as_ref().and_then(|record| record.as_lww()) {
-        Some(lww) if lww.cleared_at > Hlc::ZERO => Stored::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
-        Some(_) | None => Stored::removed(b'h', head.key.as_bytes()),
+        Some(lww) if lww.cleared_at > Hlc::ZERO => StoredFact::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
+        Some(_) | None => StoredFact::removed(b'h', head.key.as_bytes()),
     }
 }
 
@@ -157,20 +159,31 @@ fn of_hint(replica: NodeId, name: &RecordKey) -> Vec<u8> {
 pub(crate) struct Facts {
     /// What the core is to know.
     pub state: BootState,
-    /// The last boots: their numbers and nonces.
-    boots: Vec<(u64, u64)>,
+    last_boots: Vec<Boot>,
+}
+
+/// One start of this node. Boots sort by their incarnation.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Boot {
+    incarnation: u64,
+    nonce: u64,
 }
 
 impl Facts {
     /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the
     /// facts to store for that.
-    pub(crate) fn boot(&mut self, nonce: u64) -> [Stored; 3] {
+    pub(crate) fn boot(&mut self, nonce: u64) -> [StoredFact; 3] {
         let incarnation = self.state.incarnation.saturating_add(1);
-        let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);
+        let earlier = self
+            .last_boots
+            .iter()
+            .sorted()
+            .map(|boot| boot.nonce)
+            .tail(LINEAGE_MAX - 1);
         (self.state.incarnation, self.state.lineage) = (incarnation, earlier.chain([nonce]).collect());
         let slot = (incarnation % LINEAGE_MAX as u64) as u32;
-        let boot = Stored::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
-        let no_marker = Stored::removed(b'm', &[]);
+        let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
+        let no_marker = StoredFact::removed(b'm', &[]);
         [stored(&Meta::Incarnation(incarnation)), boot, no_marker]
     }
 
@@ -182,7 +195,7 @@ impl Facts {
         let state = &mut self.state;
         match (kind, &words[..]) {
             (b'i', &[incarnation]) => state.incarnation = incarnation,
-            (b'n', &[incarnation, nonce]) => self.boots.push((incarnation, nonce)),
+            (b'n', &[incarnation, nonce]) => self.last_boots.push(Boot { incarnation, nonce }),
             (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
                 let (actor_epoch, hlc) = (ActorEpoch(actor_epoch), Hlc(hlc));
                 state.marker = Some(CleanMarker {

@@ -22,7 +22,7 @@ use crate::api::stats::StoreStats;
 use crate::base::lock::lock;
 use crate::base::priority::give_way;
 use crate::boot::boot;
-use crate::commit::raft_logs::{FLUSHED, Groups};
+use crate::commit::raft_logs::{FLUSHED, RaftLogs};
 use crate::commit::writer::Writer;
 use crate::damage::prober::probe;
 use crate::damage::scrub::Scrubber;
@@ -33,16 +33,16 @@ use crate::maintenance::{compaction, flush};
 use crate::memory::buckets::MemoryRecords;
 use crate::memory::record_cache::RecordCache;
 use crate::metadata;
-use crate::reads::loads::{self, InlineLoads, Loads, Others};
+use crate::reads::loads::{self, FinishedLoad, InlineLoads, Loads, Others};
 use crate::reads::scan::Scan;
 use crate::shared::state::Shared;
 use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
-use crate::wal::unflushed::Part;
+use crate::wal::unflushed::IndexedSegment;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
 /// hops.
-const ON_THE_SPOT_RECORDS: u32 = 64;
+const INLINE_SCAN_RECORDS: u32 = 64;
 
 /// A long commit finds the cached records of so many writes together.
 const PREFETCHED_WRITES: usize = 32;
@@ -61,11 +61,11 @@ pub struct Store {
     shared: Arc<Shared>,
     /// The state of the current scrub pass. Only the scrub's thread locks it.
     scrubber: Arc<Mutex<Scrubber>>,
-    groups: Groups,
+    raft_logs: RaftLogs,
     cache: RecordCache,
     loads: Loads,
     /// Keeps the record that `at_hand` has lent out: the cache may drop it.
-    shown: Option<Arc<Record>>,
+    lent: Option<Arc<Record>>,
     inline: InlineLoads,
     memory: MemoryRecords,
     budget: Budget,
@@ -97,22 +97,22 @@ impl Store {
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let shared = Arc::new(Shared::new(found.log, tables, completions));
-        let ((flusher, parts), mut groups) = (channel(), Groups::new(found.raft_items));
+        let ((flusher, full_segments), mut raft_logs) = (channel(), RaftLogs::new(found.raft_items));
         lock(&shared.unflushed).flusher = Some(flusher);
-        for part in found.segments {
-            lock(&shared.unflushed).begin(part);
+        for segment in found.segments {
+            lock(&shared.unflushed).begin(segment);
         }
         let writer = Writer::new(&shared, options.sync_interval, budget.names, found.end);
         let mut writer = writer.map_err(OpenError::io(dir))?;
-        let boot = boot(dir, &shared, &mut groups, &mut writer)?;
+        let boot = boot(dir, &shared, &mut raft_logs, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
             shared,
             scrubber: Arc::default(),
-            groups,
+            raft_logs,
             cache: RecordCache::new(budget.record_cache),
             loads: Loads::default(),
-            shown: None,
+            lent: None,
             inline: InlineLoads::default(),
             memory: MemoryRecords::default(),
             budget,
@@ -125,14 +125,21 @@ impl Store {
             directory,
         };
         store.fit_cache();
-        let begun = store.begin_threads(options.clone(), writer, parts);
+        let begun = store.start_threads(options.clone(), writer, full_segments);
         begun.map_err(OpenError::io(dir))?;
         Ok(Opened { store, boot })
     }
 
-    fn begin_threads(&mut self, options: StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
+    fn start_threads(
+        &mut self,
+        options: StoreOptions,
+        writer: Writer,
+        full_segments: Receiver<Arc<IndexedSegment>>,
+    ) -> io::Result<()> {
         let (to_merger, flushed) = channel();
-        self.spawn("torc-flusher", move |shared| flush::flush(shared, &parts, &to_merger))?;
+        self.spawn("torc-flusher", move |shared| {
+            flush::flush(shared, &full_segments, &to_merger)
+        })?;
         self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
         self.spawn("torc-prober", probe)?;
@@ -147,7 +154,7 @@ impl Store {
         })?;
         self.spawn("torc-scrubber", |shared| {
             give_way();
-            shared.checker.run(shared);
+            shared.scrub_reader.run(shared);
         })?;
         self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
         Ok(())
@@ -229,13 +236,13 @@ impl Store {
                 None
             }
             StoreOp::ChangeLog(change) => {
-                self.groups.change(token, &change, &self.shared);
+                self.raft_logs.change(token, &change, &self.shared);
                 None
             }
-            StoreOp::ReadLog { group, after, upto } => Some(self.groups.read_entries(group, after, upto)),
+            StoreOp::ReadLog { group, after, upto } => Some(self.raft_logs.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
                 let scrubber = Arc::clone(&self.scrubber);
-                self.shared.checker.push(token, move |shared| {
+                self.shared.scrub_reader.push(token, move |shared| {
                     let part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
@@ -244,7 +251,7 @@ impl Store {
             StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
                 let discard = move |shared: &Shared| shared.tables.discard(&corrupt).map(|()| StoreReply::Done);
-                self.shared.checker.push(token, discard);
+                self.shared.scrub_reader.push(token, discard);
                 None
             }
         }
@@ -330,7 +337,7 @@ impl Store {
             }
         });
         // Nobody else holds the cache's record then, and its memory is used again.
-        self.shown = None;
+        self.lent = None;
         for (at, write) in writes.iter().enumerate() {
             if !is_cold && at % PREFETCHED_WRITES == 0 && writes.len() >= PREFETCHED_WRITES {
                 let next = writes[at..].iter().take(PREFETCHED_WRITES);
@@ -383,10 +390,10 @@ impl Store {
         let end = range.end.as_deref().unwrap_or_default();
         // Names begin with bucket and hash.
         if !is_background && range.start.get(..12) == end.get(..12) {
-            let few = records_max.min(ON_THE_SPOT_RECORDS);
+            let few = records_max.min(INLINE_SCAN_RECORDS);
             let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
                 .page(bytes_max, &self.shared.tombstones_passed);
-            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
+            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > INLINE_SCAN_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
@@ -419,17 +426,17 @@ impl Store {
     /// groups release their segments. Returns the other operations that have the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
-        self.groups.answered(token, reply, &self.shared);
+        self.raft_logs.answered(token, reply, &self.shared);
         if token == FLUSHED {
             self.fit_cache();
         }
         if let Some(at) = self.discards.iter().position(|discard| *discard == token) {
             self.discards.swap_remove(at);
             self.cache.clear();
-            self.loads.all_old();
+            self.loads.invalidate_all();
         }
-        let (keep_as, others) = self.loads.loaded(token).unwrap_or_default();
-        match (keep_as, reply) {
+        let FinishedLoad { cache_as, others } = self.loads.loaded(token).unwrap_or_default();
+        match (cache_as, reply) {
             (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.clone()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,
             _ => {}
@@ -445,7 +452,7 @@ impl Store {
         self.shared.read_ahead_helper.close();
         self.shared.reader.close();
         self.shared.background.close();
-        self.shared.checker.close();
+        self.shared.scrub_reader.close();
         self.shared.tables.stop();
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
@@ -463,18 +470,18 @@ impl AtHand for Store {
         }
         if let Some(entry) = self.cache.get(key) {
             self.cache_hits += 1;
-            self.shown.clone_from(entry);
-            return Some(self.shown.as_ref());
+            self.lent.clone_from(entry);
+            return Some(self.lent.as_ref());
         }
         if self.loads.is_under_way(key) {
             return None;
         }
-        self.shown = self.inline.load(&self.shared, key)?;
+        self.lent = self.inline.load(&self.shared, key)?;
         self.cache_misses += 1;
         if self.cache.admits(key) {
-            self.cache.fill(key, self.shown.clone());
+            self.cache.fill(key, self.lent.clone());
         }
-        Some(self.shown.as_ref())
+        Some(self.lent.as_ref())
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {

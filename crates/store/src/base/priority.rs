@@ -43,9 +43,9 @@ pub(crate) fn renew_rests() {
 }
 
 /// A stretch of work that is timed.
-pub(crate) struct Stretch(Instant);
+pub(crate) struct TimedWork(Instant);
 
-impl Stretch {
+impl TimedWork {
     pub(crate) fn begin() -> Self {
         renew_rests();
         Self(Instant::now())
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn rests_end_when_a_stretch_has_had_enough_and_do_not_count_as_work() {
-        let stretch = Stretch::begin();
+        let stretch = TimedWork::begin();
         assert!(rests());
         RESTED.set(RESTED_MAX);
         assert!(!rests());

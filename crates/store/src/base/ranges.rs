@@ -4,6 +4,13 @@ use bytes::Bytes;
 use torc_core::model::key::after_prefix;
 use torc_core::model::storage::Range;
 
+/// The names from `first` to `last`, both included.
+#[derive(Clone, Debug)]
+pub(crate) struct NameRange {
+    pub first: Bytes,
+    pub last: Bytes,
+}
+
 /// Cuts a range down to its bucket: a peer may ask for anything.
 pub(crate) fn within_bucket(mut range: Range) -> Range {
     let bucket = range.bucket.0.to_be_bytes();

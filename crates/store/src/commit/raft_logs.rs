@@ -15,17 +15,17 @@ use torc_core::raft::Entry;
 use crate::base::checksum::without_sum;
 use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
-use crate::wal::format::{Batch, Spot};
+use crate::wal::format::{Batch, Extent};
 use crate::wal::memtable::Name;
-use crate::wal::raft_items::{ENTRY, HEAD, RaftItems, SNAPSHOT, name_of, note_durable, parts_of};
+use crate::wal::raft_items::{ENTRY, HEAD, ItemId, RaftItems, SNAPSHOT, name_of, note_durable, parse_name};
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
-use crate::wal::unflushed::Found;
+use crate::wal::unflushed::WalValue;
 
 /// The bytes rewritten at a time, or one item if that is longer: they are read on the node's thread. Clients may write
 /// fifty times as much meanwhile.
-const COPY_BYTES: usize = 1 << 20;
+const REWRITE_BYTES: usize = 1 << 20;
 /// The token of the commits that rewrite items. The core uses neither this one nor the next.
-const COPIED: Token = Token(0);
+const REWRITTEN: Token = Token(0);
 /// The flusher tells the node's thread with this answer that a segment is in tables.
 pub(crate) const FLUSHED: Token = Token(u64::MAX);
 
@@ -34,45 +34,53 @@ pub(crate) const FLUSHED: Token = Token(u64::MAX);
 struct Commit {
     token: Token,
     /// One item at least.
-    written: Vec<(Name, Spot)>,
+    written: Vec<(Name, Extent)>,
     /// It is written to this segment or a later one. None of them may go before the answer is seen.
     _held: Arc<Segment>,
 }
 
+/// The entries that a Raft log holds.
+#[derive(Clone, Copy, Debug, Default)]
+struct IndexRange {
+    /// The index before the first entry.
+    start: u64,
+    last: u64,
+}
+
 #[derive(Debug, Default)]
-pub(crate) struct Groups {
+pub(crate) struct RaftLogs {
     /// All that is needed, and where it is. A segment stays as long as something here is in it.
-    needed: RaftItems,
-    /// The index before the first entry, and that of the last. Commits in flight count.
-    extents: BTreeMap<GroupId, (u64, u64)>,
+    live: RaftItems,
+    /// The entries of each log, including those of commits in flight.
+    ranges: BTreeMap<GroupId, IndexRange>,
     /// What is in segments that nothing else needs, the oldest first.
-    left: VecDeque<Name>,
+    to_rewrite: VecDeque<Name>,
     /// In order.
-    on_their_way: VecDeque<Commit>,
+    in_flight: VecDeque<Commit>,
 }
 
 /// Adds an item to a batch, with its checksum.
-fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
-    let place = batch.store(&name, |stored| {
+fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
+    let extent = batch.store(&name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
         let sum = crc_fast::crc32_iscsi(&stored[begin..]);
         stored.extend_from_slice(&sum.to_le_bytes());
     });
-    (name, place)
+    (name, extent)
 }
 
 /// What was stored there, without its checksum.
-fn read(found: &Found) -> Result<Bytes, StoreError> {
+fn read(found: &WalValue) -> Result<Bytes, StoreError> {
     let stored = found.read(Wait::Always)?.ok_or(StoreError::Damaged)?;
     Ok(stored.slice_ref(without_sum(&stored).ok_or(StoreError::Damaged)?))
 }
 
-impl Groups {
+impl RaftLogs {
     /// Takes over the items that recovery has found.
-    pub(crate) fn new(needed: RaftItems) -> Self {
+    pub(crate) fn new(live: RaftItems) -> Self {
         Self {
-            needed,
+            live,
             ..Self::default()
         }
     }
@@ -81,8 +89,11 @@ impl Groups {
     pub(crate) fn change(&mut self, token: Token, change: &LogChange, shared: &Shared) {
         let LogChange { group, start, .. } = *change;
         let last = change.after + change.entries.len() as u64;
-        let (old_start, old_last) = self.extents.insert(group, (start, last)).unwrap_or_default();
-        let dropped = (old_start + 1..=old_last.min(start)).chain(old_start.max(last) + 1..=old_last);
+        let old = self
+            .ranges
+            .insert(group, IndexRange { start, last })
+            .unwrap_or_default();
+        let dropped = (old.start + 1..=old.last.min(start)).chain(old.start.max(last) + 1..=old.last);
         self.commit(token, shared, |batch| {
             let dropped = dropped.map(|number| name_of(group, ENTRY, number));
             let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
@@ -98,50 +109,54 @@ impl Groups {
         });
     }
 
-    fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut Batch) -> Vec<(Name, Spot)>) {
+    fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut Batch) -> Vec<(Name, Extent)>) {
         let _held = shared.log.newest();
         let written = shared.queue.push(token, true, encode);
-        self.on_their_way.push_back(Commit { token, written, _held });
+        self.in_flight.push_back(Commit { token, written, _held });
     }
 
     /// Must see every answer. A segment's commits are answered before it is flushed.
     pub(crate) fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
-        if let Some(commit) = self.on_their_way.pop_front_if(|commit| commit.token == token)
+        if let Some(commit) = self.in_flight.pop_front_if(|commit| commit.token == token)
             && *reply == StoreReply::Done
         {
-            let segment = shared.log.segment(commit.written[0].1.at.segment());
-            note_durable(&mut self.needed, commit.written, &segment.expect("the commit holds it"));
+            let (_, first) = commit.written[0];
+            let segment = shared.log.segment(first.at.segment());
+            note_durable(&mut self.live, commit.written, &segment.expect("the commit holds it"));
         }
         if token == FLUSHED {
-            self.look_for_left(shared);
+            self.plan_rewrites(shared);
         }
-        if !self.left.is_empty() && self.on_their_way.iter().all(|commit| commit.token != COPIED) {
-            self.copy_left(shared);
+        if !self.to_rewrite.is_empty() && self.in_flight.iter().all(|commit| commit.token != REWRITTEN) {
+            self.rewrite_next(shared);
         }
     }
 
     /// Lists the live items of flushed segments, if rewriting them frees more than it writes; otherwise long logs would
     /// be rewritten for ever. A damaged segment must go whatever that costs.
-    fn look_for_left(&mut self, shared: &Shared) {
-        let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
-        let bytes: u64 = left.clone().map(|(_, found)| u64::from(found.place.bytes)).sum();
+    fn plan_rewrites(&mut self, shared: &Shared) {
+        let to_rewrite = self.live.iter().filter(|(_, found)| found.segment.is_flushed());
+        let bytes: u64 = to_rewrite.clone().map(|(_, found)| u64::from(found.extent.bytes)).sum();
         let is_damaged = shared.log.bytes_of(Segment::is_damaged) > 0;
         if is_damaged || 2 * bytes < shared.log.bytes_of(Segment::is_flushed).max(SEGMENT_BYTES) {
-            let left = left.sorted_by_key(|(_, found)| found.segment.number);
-            self.left = left.map(|(name, _)| name.clone()).collect();
+            let to_rewrite = to_rewrite.sorted_by_key(|(_, found)| found.segment.number);
+            self.to_rewrite = to_rewrite.map(|(name, _)| name.clone()).collect();
         }
     }
 
     /// Rewrites the next items, so that their segments can go. Skips names with a commit in flight, which the rewrite
     /// would undo.
-    fn copy_left(&mut self, shared: &Shared) {
+    fn rewrite_next(&mut self, shared: &Shared) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
-        while bytes < COPY_BYTES
-            && let Some(name) = self.left.pop_front()
+        while bytes < REWRITE_BYTES
+            && let Some(name) = self.to_rewrite.pop_front()
         {
-            let mut coming = self.on_their_way.iter().flat_map(|commit| &commit.written);
-            let found = self.needed.get(&name).filter(|found| found.segment.is_flushed());
-            match found.filter(|_| coming.all(|(other, _)| *other != name)).map(read) {
+            let mut being_written = self.in_flight.iter().flat_map(|commit| &commit.written);
+            let found = self.live.get(&name).filter(|found| found.segment.is_flushed());
+            match found
+                .filter(|_| being_written.all(|(other, _)| *other != name))
+                .map(read)
+            {
                 Some(Ok(body)) => {
                     bytes += body.len();
                     copies.push((name, body));
@@ -153,7 +168,7 @@ impl Groups {
         }
         if !copies.is_empty() {
             let copies = copies.into_iter();
-            self.commit(COPIED, shared, |batch| {
+            self.commit(REWRITTEN, shared, |batch| {
                 copies.map(|(name, body)| store(batch, name, &[&body])).collect()
             });
             shared.queue.write_out();
@@ -162,8 +177,8 @@ impl Groups {
 
     /// The durable entries after one and up to another, as far as they are there.
     pub(crate) fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
-        let found = (after + 1..=upto).map_while(|number| self.needed.get(&name_of(group, ENTRY, number)));
-        let batch = one_batch(found, |found| found.place.bytes.into());
+        let found = (after + 1..=upto).map_while(|number| self.live.get(&name_of(group, ENTRY, number)));
+        let batch = one_batch(found, |found| found.extent.bytes.into());
         let entries: Result<_, _> = batch.map(read).collect();
         entries.map_or_else(StoreReply::Failed, StoreReply::Entries)
     }
@@ -171,8 +186,8 @@ impl Groups {
     /// All logs as a start finds them, without the data of applied entries. `Damaged` also if something is missing.
     pub(crate) fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
         let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
-        for (name, found) in &self.needed {
-            let (group, kind, number) = parts_of(name).ok_or(StoreError::Damaged)?;
+        for (name, found) in &self.live {
+            let ItemId { group, kind, number } = parse_name(name).ok_or(StoreError::Damaged)?;
             let body = read(found)?;
             if kind == HEAD {
                 let start = u64::from_le_bytes(*body.first_chunk().ok_or(StoreError::Damaged)?);
@@ -196,8 +211,11 @@ impl Groups {
                 _ => return Err(StoreError::Damaged),
             }
         }
-        let extent = |log: &GroupLog| (log.start, log.start + log.entries.len() as u64);
-        self.extents = logs.iter().map(|log| (log.group, extent(log))).collect();
+        let range_of = |log: &GroupLog| IndexRange {
+            start: log.start,
+            last: log.start + log.entries.len() as u64,
+        };
+        self.ranges = logs.iter().map(|log| (log.group, range_of(log))).collect();
         Ok(logs)
     }
 }

@@ -14,13 +14,13 @@ use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
-use crate::disk::errors::is_for_want_of_space;
+use crate::disk::errors::is_out_of_resources;
 use crate::shared::state::Shared;
 use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use crate::wal::memtable::Memtable;
-use crate::wal::raft_items::is_of_group;
+use crate::wal::raft_items::is_raft_item;
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
-use crate::wal::unflushed::Part;
+use crate::wal::unflushed::IndexedSegment;
 
 /// An alarm is due above this.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
@@ -43,10 +43,10 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     sync_interval: Duration,
     /// A segment ends when its memtable takes this much memory.
-    names_bytes_max: usize,
+    memtable_bytes_max: usize,
     segment: Arc<Segment>,
     /// The length of its file.
-    laid: u64,
+    file_bytes: u64,
     /// All below is in the files.
     written: Position,
     /// All below is on the disk.
@@ -66,17 +66,17 @@ impl Writer {
     pub(crate) fn new(
         shared: &Arc<Shared>,
         sync_interval: Duration,
-        names_bytes_max: usize,
+        memtable_bytes_max: usize,
         end_before: Position,
     ) -> io::Result<Self> {
-        let segment = begin(shared, end_before, names_bytes_max)?;
+        let segment = begin(shared, end_before, memtable_bytes_max)?;
         let begin = Position::first_of(segment.number);
         shared.queue.begin(begin);
         let mut writer = Self {
             shared: Arc::clone(shared),
             sync_interval,
-            names_bytes_max,
-            laid: segment.file.metadata()?.len(),
+            memtable_bytes_max,
+            file_bytes: segment.file.metadata()?.len(),
             segment,
             written: begin,
             durable: begin,
@@ -85,7 +85,7 @@ impl Writer {
             held_back: Vec::new(),
             may_wait: false,
         };
-        writer.lay_zeros();
+        writer.preallocate();
         Ok(writer)
     }
 
@@ -102,7 +102,7 @@ impl Writer {
     pub(crate) fn run(mut self) -> Self {
         self.may_wait = true;
         let mut batch = Batch::default();
-        while self.shared.queue.take(&mut batch, self.patience()) {
+        while self.shared.queue.take(&mut batch, self.idle_timeout()) {
             self.commit(&mut batch);
         }
         if self.unsynced_since.is_some() {
@@ -113,7 +113,7 @@ impl Writer {
     }
 
     /// How long until something is to be written, whether a commit comes or not.
-    fn patience(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         let sync_at = self.unsynced_since.map(|since| since + self.sync_interval);
         let at = sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER));
         let at = at.filter(|_| !self.shared.is_out_of_service());
@@ -141,8 +141,8 @@ impl Writer {
             stats.commits += batch.answers.len() as u64;
             stats.batches += 1;
         } else {
-            for answer in &mut batch.answers {
-                answer.1 = StoreReply::Failed(StoreError::OutOfService);
+            for (_, reply) in &mut batch.answers {
+                *reply = StoreReply::Failed(StoreError::OutOfService);
             }
         }
         if !batch.answers.is_empty() {
@@ -152,7 +152,7 @@ impl Writer {
         if batch.ends_segment {
             let _ = self.try_to(Self::begin_segment);
         }
-        self.lay_zeros();
+        self.preallocate();
         *lock(&self.shared.batch_since) = None;
     }
 
@@ -183,7 +183,7 @@ impl Writer {
         }
         self.retry(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
         self.written = batch.end();
-        self.laid = self.laid.max(self.written.offset());
+        self.file_bytes = self.file_bytes.max(self.written.offset());
         self.unmarked_since = has_commits.then_some(begun);
         if has_commits && self.unsynced_since.is_none() {
             self.unsynced_since = Some(begun);
@@ -199,14 +199,14 @@ impl Writer {
     /// Reads see the batch from now on. Groups note their own items.
     fn note_names(&self, batch: &Batch) {
         let mut unflushed = lock(&self.shared.unflushed);
-        let names = unflushed.newest();
-        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), |name, place| {
-            if !is_of_group(name) {
-                names.insert(name, place);
+        let memtable = unflushed.newest();
+        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), |name, extent| {
+            if !is_raft_item(name) {
+                memtable.insert(name, extent);
             }
         });
         noted.expect("this program has encoded them");
-        if names.bytes > self.names_bytes_max {
+        if memtable.bytes > self.memtable_bytes_max {
             self.shared.queue.end_segment(self.segment.number);
         }
     }
@@ -217,10 +217,10 @@ impl Writer {
         let begun = Instant::now();
         let fault = lock(&self.shared.faults).fsync;
         match fault {
-            FsyncFault::Ok => self.tell_the_truth()?,
+            FsyncFault::Ok => self.sync_really()?,
             FsyncFault::Slow(by) => {
                 std::thread::sleep(by);
-                self.tell_the_truth()?;
+                self.sync_really()?;
             }
             FsyncFault::Fail => return Err(io::Error::other("a fault asks for it")),
             FsyncFault::Lie => {}
@@ -233,7 +233,7 @@ impl Writer {
     }
 
     /// Syncs, whatever a fault says; what was held back becomes a part of the log.
-    fn tell_the_truth(&mut self) -> io::Result<()> {
+    fn sync_really(&mut self) -> io::Result<()> {
         for (at, head) in self.held_back.drain(..) {
             self.segment.file.write_all_at(&head, at.offset())?;
         }
@@ -247,10 +247,10 @@ impl Writer {
     /// Everything before the new segment must be on the disk, even if syncs lie.
     fn begin_segment(&mut self) -> io::Result<()> {
         if self.durable != self.written {
-            self.tell_the_truth()?;
+            self.sync_really()?;
         }
-        self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.names_bytes_max))?;
-        self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
+        self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.memtable_bytes_max))?;
+        self.file_bytes = self.retry(|writer| writer.segment.file.metadata())?.len();
         self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
         Ok(())
@@ -263,7 +263,7 @@ impl Writer {
             tries += 1;
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
             match attempt(self) {
-                Err(error) if may_wait && (is_for_want_of_space(&error) || tries < TRIES_MAX) => {
+                Err(error) if may_wait && (is_out_of_resources(&error) || tries < TRIES_MAX) => {
                     if tries == 1 {
                         tracing::error!(%error, "the log can't be written for now: commits wait");
                     }
@@ -275,20 +275,20 @@ impl Writer {
     }
 
     /// A failure costs only speed.
-    fn lay_zeros(&mut self) {
+    fn preallocate(&mut self) {
         let wanted = (self.written.offset() + ZEROS_BYTES).min(SEGMENT_BYTES);
-        while self.laid < wanted {
-            if let Err(error) = self.segment.file.write_all_at(&ZEROS, self.laid) {
+        while self.file_bytes < wanted {
+            if let Err(error) = self.segment.file.write_all_at(&ZEROS, self.file_bytes) {
                 tracing::debug!(%error, "no zeros are laid ahead in the log");
                 return;
             }
-            self.laid += ZEROS_BYTES;
+            self.file_bytes += ZEROS_BYTES;
         }
     }
 
     /// Waits while flushes or merges are behind.
     fn wait_for_flushes(&self) {
-        let is_behind = || lock(&self.shared.unflushed).parts.len() > SEALED_MAX || self.shared.tables.is_behind();
+        let is_behind = || lock(&self.shared.unflushed).segments.len() > SEALED_MAX || self.shared.tables.is_behind();
         if !is_behind() {
             return;
         }
@@ -303,9 +303,9 @@ impl Writer {
 }
 
 /// Begins the next segment, and its names.
-fn begin(shared: &Shared, end_before: Position, names_bytes_max: usize) -> io::Result<Arc<Segment>> {
-    let (segment, names) = (shared.log.begin(end_before)?, Memtable::filtered(names_bytes_max));
-    lock(&shared.unflushed).begin(Part { segment, names });
+fn begin(shared: &Shared, end_before: Position, memtable_bytes_max: usize) -> io::Result<Arc<Segment>> {
+    let (segment, memtable) = (shared.log.begin(end_before)?, Memtable::filtered(memtable_bytes_max));
+    lock(&shared.unflushed).begin(IndexedSegment { segment, memtable });
     Ok(shared.log.newest())
 }
 
@@ -316,7 +316,7 @@ mod tests {
 
     use super::*;
     use crate::commit::testing::new_log;
-    use crate::wal::format::Spot;
+    use crate::wal::format::Extent;
 
     /// A start that waited for space would not hear the signal to stop.
     #[test]
@@ -325,12 +325,12 @@ mod tests {
         let full = File::options().read(true).write(true).open("/dev/full");
         writer.segment = Arc::new(Segment::new(1, full.expect("as on every Linux")));
         let error = writer.write_now(|batch| batch.remove(b"a")).expect_err("no space");
-        assert!(is_for_want_of_space(&error), "{error}");
+        assert!(is_out_of_resources(&error), "{error}");
     }
 
     /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second
     /// commit.
-    fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Spot) {
+    fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Extent) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();
         shared.queue.write_out();
@@ -350,8 +350,8 @@ mod tests {
     fn a_writer_that_has_failed_rests() {
         let (_dir, shared, writer) = new_log();
         lock(&shared.faults).fsync = FsyncFault::Fail;
-        let (_, place) = commit_twice(&shared, writer);
-        assert!(place.at.offset() < 1_000, "many batches in a moment: {place:?}");
+        let (_, extent) = commit_twice(&shared, writer);
+        assert!(extent.at.offset() < 1_000, "many batches in a moment: {extent:?}");
     }
 
     /// With no file descriptor for the next segment every commit waits, so the store must report that it has no space.

@@ -12,7 +12,7 @@ use torc_core::model::storage::BootState;
 
 use crate::api::error::OpenError;
 use crate::directory::{lock, next_aside, tables_dir};
-use crate::disk::read_errors::{LASTING, PROBE_PERIOD};
+use crate::disk::read_errors::{PERSISTENT_AFTER, PROBE_PERIOD};
 use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
 
@@ -65,7 +65,7 @@ fn probe_all(tables: &Tables) -> io::Result<()> {
     }
     let mut until = None;
     while tables.probe().len() < tables.read_errors.files() {
-        if Instant::now() > *until.get_or_insert(Instant::now() + 3 * LASTING) {
+        if Instant::now() > *until.get_or_insert(Instant::now() + 3 * PERSISTENT_AFTER) {
             return Err(io::Error::other(
                 "reads fail, and nothing proves that the files are damaged: check the disk, then try again",
             ));

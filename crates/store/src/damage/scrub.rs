@@ -159,7 +159,11 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
         name[..].clone_into(&mut at);
     }
     part.done_per_mille = match &next {
-        Some(next) => 500 + per_mille(&tables.files(), |_, file| file.names.iter().all(|names| names.1 < next)) / 2,
+        Some(next) => {
+            500 + per_mille(&tables.files(), |_, file| {
+                file.names.iter().all(|names| names.last < next)
+            }) / 2
+        }
         None => 1_000,
     };
     part.next = next.map(|next| Bytes::from([&[RECORDS], &next[..]].concat()));

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use rustix::io::Errno;
 
 /// True if the system ran out of disk space or file descriptors, which may pass.
-pub(crate) fn is_for_want_of_space(error: &io::Error) -> bool {
+pub(crate) fn is_out_of_resources(error: &io::Error) -> bool {
     let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     // EMFILE and ENFILE have no kind.
     is_full || matches!(error.raw_os_error(), Some(23 | 24))
@@ -14,7 +14,7 @@ pub(crate) fn is_for_want_of_space(error: &io::Error) -> bool {
 
 /// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing
 /// about them.
-pub(crate) fn is_of_medium(error: &io::Error) -> bool {
+pub(crate) fn is_media_error(error: &io::Error) -> bool {
     // The others are what file systems and the block layer say of wrong checksums and bad media.
     let errors = [Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA];
     #[cfg(target_os = "linux")]

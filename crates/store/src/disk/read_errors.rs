@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 
 use crate::base::lock::lock;
 use crate::disk::direct_io::DiskReader;
-use crate::disk::errors::{damaged, is_of_medium};
+use crate::disk::errors::{damaged, is_media_error};
 
 /// Longer than the reset of a controller or a link takes. Meanwhile the other replicas answer.
-pub(crate) const LASTING: Duration = Duration::from_secs(20);
+pub(crate) const PERSISTENT_AFTER: Duration = Duration::from_secs(20);
 /// This many probes in a row must fail, however long they take.
 const FAILURES_MIN: u32 = 3;
 /// The pause between two rounds of probes.
@@ -29,9 +29,20 @@ pub(crate) const PROBE_PERIOD: Duration = Duration::from_secs(1);
 struct Suspect {
     /// The file could be read up to here.
     offset: u64,
-    /// When the first probe of that place failed, and how many have.
-    failures: Option<(Instant, u32)>,
+    failures: Option<Failures>,
     is_damaged: bool,
+}
+
+/// The probes in a row that have failed at one offset.
+#[derive(Clone, Copy)]
+struct Failures {
+    since: Instant,
+    count: u32,
+}
+
+struct FailedRead {
+    offset: u64,
+    error: io::Error,
 }
 
 /// The files in which reads have met I/O errors.
@@ -45,7 +56,7 @@ pub(crate) struct ReadErrors {
 impl ReadErrors {
     /// Notes a failed read of the file. Turns the I/O error into damage if the file's errors are known to persist.
     pub(crate) fn note(&self, path: &Path, error: io::Error) -> io::Error {
-        if !is_of_medium(&error) {
+        if !is_media_error(&error) {
             return error;
         }
         self.count.fetch_add(1, Relaxed);
@@ -76,17 +87,21 @@ impl ReadErrors {
         let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
         for (path, mut suspect) in suspects {
             match read_on(&path, suspect.offset) {
-                Err((offset, error)) if is_of_medium(&error) && read_on(control, 0).is_ok() => {
+                Err(FailedRead { offset, error }) if is_media_error(&error) && read_on(control, 0).is_ok() => {
                     let failures = suspect.failures.filter(|_| offset == suspect.offset);
-                    let (since, count) = failures.unwrap_or((now, 0));
-                    (suspect.offset, suspect.failures) = (offset, Some((since, count + 1)));
-                    if !suspect.is_damaged && count + 1 >= FAILURES_MIN && now >= since + LASTING {
+                    let Failures { since, count } = failures.unwrap_or(Failures { since: now, count: 0 });
+                    suspect.offset = offset;
+                    suspect.failures = Some(Failures {
+                        since,
+                        count: count + 1,
+                    });
+                    if !suspect.is_damaged && count + 1 >= FAILURES_MIN && now >= since + PERSISTENT_AFTER {
                         tracing::error!(file = %path.display(), offset, %error,
                             "an I/O error lasts: the file is damaged");
                         suspect.is_damaged = true;
                     }
                 }
-                Err((_, error)) if error.kind() != ErrorKind::NotFound => suspect.failures = None,
+                Err(FailedRead { error, .. }) if error.kind() != ErrorKind::NotFound => suspect.failures = None,
                 Ok(()) | Err(_) => {
                     lock(&self.suspects).remove(&path);
                     continue;
@@ -100,10 +115,13 @@ impl ReadErrors {
 }
 
 /// Reads a file from `offset` to its end, or says where that has failed.
-fn read_on(path: &Path, offset: u64) -> Result<(), (u64, io::Error)> {
-    let mut reader = DiskReader::open(path, offset).map_err(|error| (offset, error))?;
+fn read_on(path: &Path, offset: u64) -> Result<(), FailedRead> {
+    let mut reader = DiskReader::open(path, offset).map_err(|error| FailedRead { offset, error })?;
     let read = io::copy(&mut reader, &mut io::sink());
-    read.map(drop).map_err(|error| (reader.offset, error))
+    read.map(drop).map_err(|error| FailedRead {
+        offset: reader.offset,
+        error,
+    })
 }
 
 #[cfg(test)]
@@ -118,8 +136,8 @@ mod tests {
     #[test]
     fn only_an_error_that_lasts_on_a_disk_that_works_is_damage() -> io::Result<()> {
         let dir = crate::base::testing::directory();
-        let (file, sound) = (dir.path().join("table"), dir.path().join("sound"));
-        std::fs::write(&sound, b"1")?;
+        let (file, intact) = (dir.path().join("table"), dir.path().join("sound"));
+        std::fs::write(&intact, b"1")?;
         let (errors, begun) = (ReadErrors::default(), Instant::now());
         let is_damage = |errno: Errno| errors.note(&file, errno.into()).kind() == ErrorKind::InvalidData;
         let probe = |control: &Path, seconds: std::ops::Range<u64>| {
@@ -133,17 +151,17 @@ mod tests {
         link(FAILING.as_ref())?;
         assert!(!is_damage(Errno::MFILE) && errors.files() == 0);
         assert!(!is_damage(Errno::IO) && errors.files() == 1);
-        assert_eq!(probe(&sound, 0..15), 0);
-        link(&sound)?;
-        assert_eq!((probe(&sound, 15..16), errors.files()), (0, 0), "it has passed");
+        assert_eq!(probe(&intact, 0..15), 0);
+        link(&intact)?;
+        assert_eq!((probe(&intact, 15..16), errors.files()), (0, 0), "it has passed");
         link(FAILING.as_ref())?;
         assert!(!is_damage(Errno::IO));
         assert_eq!(probe(FAILING.as_ref(), 16..100), 0, "the whole disk is away");
-        assert_eq!(probe(&sound, 100..120), 0);
-        assert_eq!(probe(&sound, 120..121), 1);
+        assert_eq!(probe(&intact, 100..120), 0);
+        assert_eq!(probe(&intact, 120..121), 1);
         assert!(is_damage(Errno::IO) && !is_damage(Errno::MFILE));
         std::fs::remove_file(&file)?;
-        assert_eq!((probe(&sound, 121..122), errors.files()), (0, 0), "it was given up");
+        assert_eq!((probe(&intact, 121..122), errors.files()), (0, 0), "it was given up");
         Ok(())
     }
 }

@@ -14,11 +14,11 @@ const READ_NS_MAX: u64 = 400_000;
 
 /// The average time of the last reads.
 #[derive(Debug, Default)]
-pub(crate) struct ReadPace {
+pub(crate) struct ReadLatency {
     mean_ns: AtomicU64,
 }
 
-impl ReadPace {
+impl ReadLatency {
     /// Notes a read's latency. Of two concurrent calls, one may be lost.
     pub(crate) fn note(&self, took: Duration) {
         let ns = (took.as_nanos() as u64).min(READ_NS_MAX);
@@ -38,11 +38,11 @@ mod tests {
 
     #[test]
     fn reads_that_wait_for_the_disk_leave_the_node_thread_and_come_back_when_they_are_quick_again() {
-        let pace = ReadPace::default();
+        let read_latency = ReadLatency::default();
         let is_quick_after = |reads: u32, took_us: &[u64]| {
             let times = took_us.iter().cycle().take(reads as usize);
-            times.for_each(|&us| pace.note(Duration::from_micros(us)));
-            pace.is_quick()
+            times.for_each(|&us| read_latency.note(Duration::from_micros(us)));
+            read_latency.is_quick()
         };
         assert!(is_quick_after(0, &[]), "until something else is known");
         assert!(!is_quick_after(10, &[150]), "a disk's reads are noticed at once");

@@ -11,11 +11,11 @@ use crate::base::priority::rest_if_due;
 pub(crate) const PIECE_BYTES: u64 = 2 << 20;
 
 /// Cuts a file down to its first piece, unless it has more than `names` names: another one may be an operator's hard
-/// link. Nobody may be reading it. It ends early once `goes_on` is false.
-pub(crate) fn shrink(file: &File, names: u64, mut goes_on: impl FnMut() -> bool) -> io::Result<()> {
+/// link. Nobody may be reading it. It ends early once `may_continue` is false.
+pub(crate) fn shrink(file: &File, names: u64, mut may_continue: impl FnMut() -> bool) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut bytes = metadata.len();
-    while metadata.nlink() <= names && bytes > PIECE_BYTES && goes_on() {
+    while metadata.nlink() <= names && bytes > PIECE_BYTES && may_continue() {
         bytes -= PIECE_BYTES;
         file.set_len(bytes)?;
         // A journal would gather the pieces, and discard them together.
@@ -37,11 +37,11 @@ mod tests {
         file.set_len(3 * PIECE_BYTES + 1)?;
         let pieces_seen = || {
             let mut seen = Vec::new();
-            let look = || {
+            let check = || {
                 seen.extend(path.metadata().map(|metadata| metadata.len() / PIECE_BYTES));
                 true
             };
-            shrink(&file, 1, look).map(|()| seen)
+            shrink(&file, 1, check).map(|()| seen)
         };
         std::fs::hard_link(&path, &link)?;
         assert_eq!(pieces_seen()?, [0; 0]);

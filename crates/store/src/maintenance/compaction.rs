@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::base::lock::lock;
 use crate::base::priority::{give_way, renew_rests};
-use crate::disk::errors::is_of_medium;
-use crate::maintenance::garbage::Collector;
+use crate::disk::errors::is_media_error;
+use crate::maintenance::garbage::GarbageCollector;
 use crate::maintenance::health::space_for_merges;
 use crate::shared::state::Shared;
 use crate::tables::verify::FileVerifier;
@@ -28,10 +28,10 @@ const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     give_way();
     // What kind of failure the last merge has ended with.
-    let mut told = None;
+    let mut reported = None;
     let mut reclaim_at = Instant::now();
-    let mut collector = Collector::new();
-    while flushed.recv_timeout(told.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
+    let mut collector = GarbageCollector::new();
+    while flushed.recv_timeout(reported.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
         != Err(RecvTimeoutError::Disconnected)
     {
         let mut failure = merge_due(shared).err();
@@ -41,19 +41,19 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
         if failure.is_none() && !shared.is_space_short.load(Relaxed) {
-            failure = collector.go_on(shared).err();
+            failure = collector.advance(shared).err();
         }
         let kind = failure.as_ref().map(io::Error::kind);
-        let before = std::mem::replace(&mut told, kind);
+        let before = std::mem::replace(&mut reported, kind);
         if let Some(error) = failure
             && kind != before
         {
             tracing::error!(%error, "tables can't be merged for now");
             let may_be_damage =
-                matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) || is_of_medium(&error);
+                matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) || is_media_error(&error);
             if may_be_damage && find_damage(shared) {
                 // When that file is gone, the next failure has another cause.
-                told = None;
+                reported = None;
             }
         }
     }
@@ -77,8 +77,8 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
 fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
     let space = space_for_merges(shared);
-    if let [only] = lock(&shared.unflushed).parts.make_contiguous()
-        && only.names.bytes > 0
+    if let [only] = lock(&shared.unflushed).segments.make_contiguous()
+        && only.memtable.bytes > 0
         && space > 0
     {
         shared.queue.end_segment(only.segment.number);

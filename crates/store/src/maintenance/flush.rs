@@ -18,9 +18,9 @@ use crate::commit::raft_logs::FLUSHED;
 use crate::disk::shrink::shrink;
 use crate::metadata;
 use crate::shared::state::Shared;
-use crate::wal::format::Spot;
+use crate::wal::format::Extent;
 use crate::wal::memtable::Name;
-use crate::wal::unflushed::Part;
+use crate::wal::unflushed::IndexedSegment;
 use crate::wal::window::Window;
 
 /// The pause before a failure is retried.
@@ -36,17 +36,17 @@ const ROUND_NAME_BYTES: usize = 48;
 
 /// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
 /// stays in the WAL.
-pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Sender<()>) {
+pub(crate) fn flush(shared: &Shared, segments: &Receiver<Arc<IndexedSegment>>, flushed: &Sender<()>) {
     give_way();
     loop {
-        match parts.recv_timeout(RELEASE_PERIOD) {
-            Ok(part) => {
-                if !write_tables(shared, &part) {
+        match segments.recv_timeout(RELEASE_PERIOD) {
+            Ok(indexed) => {
+                if !write_tables(shared, &indexed) {
                     return;
                 }
                 lock(&shared.stats).flushes += 1;
-                lock(&shared.unflushed).parts.pop_front();
-                part.segment.flushed();
+                lock(&shared.unflushed).segments.pop_front();
+                indexed.segment.flushed();
                 shared.completions.stored(&mut vec![(FLUSHED, StoreReply::Done)]);
                 // Without a merger nothing needs to be merged any more.
                 let _ = flushed.send(());
@@ -62,7 +62,7 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
 
 /// Releases the segments that nobody needs. Beside clients their files shrink gradually, unless a flush waits.
 fn release_segments(shared: &Shared) -> io::Result<()> {
-    let is_idle = || lock(&shared.unflushed).parts.len() <= 1 && !shared.queue.is_closed();
+    let is_idle = || lock(&shared.unflushed).segments.len() <= 1 && !shared.queue.is_closed();
     for deleted in shared.log.release()? {
         // What is left of it goes when it is closed.
         let _ = shrink(&deleted, 0, || shared.tables.are_rests_allowed() && is_idle());
@@ -71,24 +71,26 @@ fn release_segments(shared: &Shared) -> io::Result<()> {
 }
 
 /// Tries to write tables until they are there; false if the store is being closed.
-fn write_tables(shared: &Shared, part: &Part) -> bool {
+fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
     renew_rests();
-    let mut is_told = false;
+    let mut is_reported = false;
     // Records first, then facts. If the facts fail, the records are not written again.
     let mut left = vec![metadata::range().start, Bytes::new()];
     while let Some(from) = left.last() {
         if shared.queue.is_closed() {
             return false;
         }
-        let names = part.names.from(from);
+        let names = indexed.memtable.from(from);
         let of_kind = names.take_while(|(name, _)| metadata::is_fact(name) == metadata::is_fact(from));
-        let rounds = of_kind.batching(|names| read_round(shared, part, names).transpose());
-        let items = rounds.flatten_ok().inspect(|_| rest_if_due(|| may_rest(shared, part)));
+        let rounds = of_kind.batching(|names| read_round(shared, indexed, names).transpose());
+        let items = rounds
+            .flatten_ok()
+            .inspect(|_| rest_if_due(|| may_rest(shared, indexed)));
         let Err(error) = shared.tables.flush(items) else {
             left.pop();
             continue;
         };
-        if !std::mem::replace(&mut is_told, true) {
+        if !std::mem::replace(&mut is_reported, true) {
             tracing::error!(%error, "tables can't be written: the log keeps what is to be in them until they can");
         }
         std::thread::sleep(RETRY_PERIOD);
@@ -97,37 +99,37 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
 }
 
 /// A flush is in no hurry while no other waits, and the next segment is less than half as full.
-fn may_rest(shared: &Shared, part: &Part) -> bool {
+fn may_rest(shared: &Shared, indexed: &IndexedSegment) -> bool {
     if !shared.tables.are_rests_allowed() || shared.queue.is_closed() {
         return false;
     }
     let unflushed = lock(&shared.unflushed);
-    let is_far_behind = |next: &Arc<Part>| 2 * next.names.bytes < part.names.bytes;
-    unflushed.parts.len() <= 2 && unflushed.parts.back().is_some_and(is_far_behind)
+    let is_far_behind = |next: &Arc<IndexedSegment>| 2 * next.memtable.bytes < indexed.memtable.bytes;
+    unflushed.segments.len() <= 2 && unflushed.segments.back().is_some_and(is_far_behind)
 }
 
 /// Reads the stored forms of the next names from the WAL, in the order in which they lie there; `None` if there are no
 /// more. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
-fn read_round<'a, I: Iterator<Item = (&'a Name, Spot)>>(
+fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
     shared: &Shared,
-    part: &Part,
+    indexed: &IndexedSegment,
     names: &mut I,
 ) -> io::Result<Option<impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, I>>> {
-    let (mut round, mut places, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let (mut round, mut extents, mut bytes) = (Vec::new(), Vec::new(), 0);
     while bytes < ROUND_BYTES
-        && let Some((name, place)) = names.next()
+        && let Some((name, extent)) = names.next()
     {
-        places.push((place, round.len()));
+        extents.push((extent, round.len()));
         round.push((name, 0..0));
-        bytes += ROUND_NAME_BYTES + place.bytes as usize;
+        bytes += ROUND_NAME_BYTES + extent.bytes as usize;
     }
-    places.sort_unstable_by_key(|(place, _)| place.at);
+    extents.sort_unstable_by_key(|(extent, _)| extent.at);
     let (mut window, mut all) = (Window::default(), Vec::with_capacity(bytes));
-    for (at, &(place, number)) in places.iter().enumerate() {
-        rest_if_due(|| may_rest(shared, part));
-        let ((name, within), later) = (&mut round[number], places[at + 1..].iter().map(|(place, _)| *place));
-        let stored = window.read(&part.segment, place, later).or_else(|error| {
-            let path = shared.log.path(part.segment.number);
+    for (at, &(extent, number)) in extents.iter().enumerate() {
+        rest_if_due(|| may_rest(shared, indexed));
+        let ((name, within), later) = (&mut round[number], extents[at + 1..].iter().map(|(extent, _)| *extent));
+        let stored = window.read(&indexed.segment, extent, later).or_else(|error| {
+            let path = shared.log.path(indexed.segment.number);
             match shared.tables.read_errors.note(&path, error) {
                 error if error.kind() == ErrorKind::InvalidData && !metadata::is_fact(name) => Ok(Some(NO_RECORD)),
                 error => Err(error),
@@ -175,8 +177,8 @@ mod tests {
             }
         });
         written.expect("written");
-        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
-        assert!(write_tables(&shared, &part));
+        let indexed = Arc::clone(&lock(&shared.unflushed).segments[0]);
+        assert!(write_tables(&shared, &indexed));
         for number in 0..NAMES {
             let found = shared.tables.get(&name(number), Wait::Always);
             assert_eq!(found, Ok(stored(number).map(Bytes::from)), "{number}");
@@ -188,24 +190,24 @@ mod tests {
         let (_dir, shared, _writer) = new_log();
         let begin = |names: u64| {
             let (segment, at) = (shared.log.newest(), Position::default());
-            let mut part = Part {
+            let mut indexed = IndexedSegment {
                 segment,
-                names: Memtable::default(),
+                memtable: Memtable::default(),
             };
-            (0..names).for_each(|number| part.names.insert(&name(number), Spot { at, bytes: 1 }));
-            lock(&shared.unflushed).begin(part);
+            (0..names).for_each(|number| indexed.memtable.insert(&name(number), Extent { at, bytes: 1 }));
+            lock(&shared.unflushed).begin(indexed);
         };
-        lock(&shared.unflushed).parts.clear();
+        lock(&shared.unflushed).segments.clear();
         begin(100);
-        let part = Arc::clone(&lock(&shared.unflushed).parts[0]);
+        let indexed = Arc::clone(&lock(&shared.unflushed).segments[0]);
         begin(49);
-        assert!(!may_rest(&shared, &part), "without clients");
+        assert!(!may_rest(&shared, &indexed), "without clients");
         shared.tables.allow_rests(true);
-        assert!(may_rest(&shared, &part));
-        lock(&shared.unflushed).parts.pop_back();
+        assert!(may_rest(&shared, &indexed));
+        lock(&shared.unflushed).segments.pop_back();
         begin(50);
-        assert!(!may_rest(&shared, &part), "the next segment is half as full");
+        assert!(!may_rest(&shared, &indexed), "the next segment is half as full");
         begin(0);
-        assert!(!may_rest(&shared, &part), "another one waits");
+        assert!(!may_rest(&shared, &indexed), "another one waits");
     }
 }

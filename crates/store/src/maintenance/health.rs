@@ -23,23 +23,30 @@ const SPARE_BYTES: u64 = 32 << 20;
 
 /// Watches until the store is closed.
 pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
-    let mut told = StoreHealth::default();
+    let mut reported = StoreHealth::default();
     let mut slow_until = Instant::now();
     while !shared.queue.is_closed() {
         if lock(&shared.batch_since).is_some_and(|since| since.elapsed() > BATCH_LIMIT) {
             slow_until = Instant::now() + SLOW_FOR;
         }
         let now = StoreHealth {
-            space: space_now(shared, options, told.space),
+            space: space_now(shared, options, reported.space),
             slow: Instant::now() < slow_until || shared.is_out_of_service(),
             is_damaged: !lock(&shared.tables.corrupt).is_empty(),
         };
-        if now != told {
-            told = now;
+        if now != reported {
+            reported = now;
             shared.completions.health(now);
         }
         std::thread::park_timeout(PERIOD);
     }
+}
+
+/// The free disk space beside the reserve, in bytes.
+struct FreeSpace {
+    free: u64,
+    /// How much of `free` flushes and merges may need.
+    needed: u64,
 }
 
 fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> DiskSpace {
@@ -49,16 +56,16 @@ fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> Disk
         }
         return DiskSpace::Gone;
     }
-    let kept = options.free_space_bytes_min;
+    let free_min = options.free_space_bytes_min;
     let pretended = lock(&shared.faults).free_bytes;
-    let look = pretended
-        .map(|free| (free, 0))
-        .or_else(|| free_and_needed(shared, kept));
+    let measured = pretended
+        .map(|free| FreeSpace { free, needed: 0 })
+        .or_else(|| free_and_needed(shared, free_min));
     let mut stats = lock(&shared.stats);
     let mut now = DiskSpace::Enough;
-    if let Some((free, needed)) = look {
-        (stats.free_bytes, stats.free_bytes_min) = (free, needed + kept);
-        now = space(free, needed, kept, before);
+    if let Some(FreeSpace { free, needed }) = measured {
+        (stats.free_bytes, stats.free_bytes_min) = (free, needed + free_min);
+        now = space(free, needed, free_min, before);
     }
     shared.is_space_short.store(now != DiskSpace::Enough, Relaxed);
     let memory_is_full = stats.memory_bytes > Budget::split(options.memory_bytes_max).record_cache;
@@ -69,18 +76,18 @@ fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> Disk
 }
 
 /// Free bytes, and how many of them flushes and merges may need; `None` if the file system does not say.
-fn free_and_needed(shared: &Shared, kept: u64) -> Option<(u64, u64)> {
+fn free_and_needed(shared: &Shared, free_min: u64) -> Option<FreeSpace> {
     loop {
         let free = shared.tables.free_bytes()?;
         let needed = needed_by_log(shared) + shared.tables.merge_bytes_max();
-        if space(free, needed, kept, DiskSpace::Scarce) == DiskSpace::Enough {
-            return Some((free, needed));
+        if space(free, needed, free_min, DiskSpace::Scarce) == DiskSpace::Enough {
+            return Some(FreeSpace { free, needed });
         }
         // A merge that is under way has taken a part of it already.
         let needed = needed.saturating_sub(shared.tables.unfinished_bytes());
         // If it ended meanwhile, these numbers don't belong together.
         if shared.tables.free_bytes()?.abs_diff(free) < SPARE_BYTES {
-            return Some((free, needed));
+            return Some(FreeSpace { free, needed });
         }
     }
 }
@@ -104,12 +111,12 @@ pub(crate) fn space_for_merges(shared: &Shared) -> u64 {
 /// free space       │ nothing is written                       │ deletes and repair │ all writes│
 ///                  └──────────────────────────────────────────┴────────────────────┴───────────┘
 /// ```
-fn space(free: u64, needed: u64, kept: u64, before: DiskSpace) -> DiskSpace {
+fn space(free: u64, needed: u64, free_min: u64, before: DiskSpace) -> DiskSpace {
     // A little more than the watermark ends it, so that the store does not flap.
-    let margin = if before == DiskSpace::Enough { 0 } else { kept / 16 };
+    let margin = if before == DiskSpace::Enough { 0 } else { free_min / 16 };
     if free < needed {
         DiskSpace::Gone
-    } else if free < needed + kept + margin {
+    } else if free < needed + free_min + margin {
         DiskSpace::Scarce
     } else {
         DiskSpace::Enough

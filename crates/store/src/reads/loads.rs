@@ -32,10 +32,24 @@ const PROBE_EVERY: u32 = 16;
 /// The other operations that wait for the same record.
 pub(crate) type Others = SmallVec<[Token; 2]>;
 
+#[derive(Debug)]
+struct Load {
+    key: RecordKey,
+    others: Others,
+}
+
+/// What is to be done with the result of a load.
+#[derive(Default)]
+pub(crate) struct FinishedLoad {
+    /// The key under which the record may be cached; `None` if a write has overtaken the load.
+    pub cache_as: Option<RecordKey>,
+    pub others: Others,
+}
+
 /// The loads under way, as the node thread knows them.
 #[derive(Debug, Default)]
 pub(crate) struct Loads {
-    loads: FastMap<Token, (RecordKey, Others)>,
+    loads: FastMap<Token, Load>,
     /// The loads that no write has overtaken.
     newest: FastMap<RecordKey, Token>,
 }
@@ -44,13 +58,19 @@ impl Loads {
     /// Waits for a record; true if it must be asked for, under this token.
     pub(crate) fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
         if let Some(first) = self.newest.get(key)
-            && let Some((_, others)) = self.loads.get_mut(first)
+            && let Some(load) = self.loads.get_mut(first)
         {
-            others.push(token);
+            load.others.push(token);
             return false;
         }
         self.newest.insert(key.clone(), token);
-        self.loads.insert(token, (key.clone(), Others::new()));
+        self.loads.insert(
+            token,
+            Load {
+                key: key.clone(),
+                others: Others::new(),
+            },
+        );
         true
     }
 
@@ -66,19 +86,21 @@ impl Loads {
     }
 
     /// Records were discarded, so all loads in flight are stale.
-    pub(crate) fn all_old(&mut self) {
+    pub(crate) fn invalidate_all(&mut self) {
         self.newest.clear();
     }
 
-    /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not
-    /// a load's.
-    pub(crate) fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
-        let (key, others) = self.loads.remove(&token)?;
+    /// Finishes a load. `None` if the token is not a load's.
+    pub(crate) fn loaded(&mut self, token: Token) -> Option<FinishedLoad> {
+        let Load { key, others } = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);
         if is_newest {
             self.newest.remove(&key);
         }
-        Some((is_newest.then_some(key), others))
+        Some(FinishedLoad {
+            cache_as: is_newest.then_some(key),
+            others,
+        })
     }
 }
 
@@ -98,7 +120,7 @@ pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Optio
     let begun = Instant::now();
     let stored = found.map_or_else(|| shared.tables.get(key.as_bytes(), wait), |found| found.read(wait))?;
     std::thread::sleep(delay);
-    shared.pace.note(begun.elapsed());
+    shared.read_latency.note(begun.elapsed());
     let decoded = stored.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
     decoded.map_err(|_| StoreError::Damaged)
 }
@@ -133,7 +155,7 @@ impl InlineLoads {
             return None;
         }
         self.skipped = 0;
-        let wait = if shared.pace.is_quick() {
+        let wait = if shared.read_latency.is_quick() {
             Wait::IfUnknown
         } else {
             Wait::Never
@@ -192,7 +214,7 @@ mod tests {
         };
         assert_eq!(loaded(100), 100);
         lock(&shared.faults).read_delay = Duration::from_secs(1);
-        (0..100).for_each(|_| shared.pace.note(Duration::from_secs(1)));
+        (0..100).for_each(|_| shared.read_latency.note(Duration::from_secs(1)));
         assert_eq!(loaded(100), 0);
         lock(&shared.faults).read_delay = Duration::ZERO;
         assert_eq!(loaded(u64::from(PROBE_EVERY)), 1);

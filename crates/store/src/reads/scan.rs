@@ -20,7 +20,7 @@ use crate::base::ranges::within_bucket;
 use crate::shared::state::Shared;
 use crate::tables::trees::Entry;
 use crate::wal::memtable::Name;
-use crate::wal::unflushed::Found;
+use crate::wal::unflushed::WalValue;
 use crate::wal::window::Window;
 
 /// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
@@ -34,7 +34,7 @@ const UNYIELDING_NAMES: usize = 64;
 
 /// A range as it was when the scan was made. Any thread may read it later.
 pub(crate) struct Scan {
-    in_log: Arc<[(Name, Found)]>,
+    in_log: Arc<[(Name, WalValue)]>,
     /// It has none of the names in the log.
     in_tables: Box<dyn Iterator<Item = Entry> + Send>,
     direction: Direction,
@@ -52,7 +52,7 @@ impl Scan {
         // One record more than the page holds shows where the next page begins.
         let mut records = 0..records_max;
         let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
-        let in_log = in_log.take_while_inclusive(|(_, found)| found.place.is_removal() || records.next().is_some());
+        let in_log = in_log.take_while_inclusive(|(_, found)| found.extent.is_removal() || records.next().is_some());
         let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
         let rest = names.next().map(|(name, _)| match (direction, in_log.last()) {
             (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),
@@ -107,7 +107,7 @@ impl Scan {
                 && is_earlier(name)
             {
                 in_log = later;
-                let later = later.iter().map(|(_, found)| found.place);
+                let later = later.iter().map(|(_, found)| found.extent);
                 if !visit(name, found.read_through(&mut window, later)?) {
                     return Ok(());
                 }
@@ -135,15 +135,15 @@ impl Scan {
     /// The same for background work. Its records share one allocation, since none is kept for long. It passes all
     /// tombstones again and again, and nobody waits for it, so those are not counted.
     pub(crate) fn background_page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
-        let (mut page, mut places, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
+        let (mut page, mut extents, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
         page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
             let Some(key) = RecordKey::from_bytes(name) else { return };
-            places.push((key, all.len()..all.len() + stored.len()));
+            extents.push((key, all.len()..all.len() + stored.len()));
             all.extend_from_slice(stored);
         })?;
         let all = Bytes::from(all);
-        for (key, place) in places {
-            match codec::read(&all.slice(place)) {
+        for (key, extent) in extents {
+            match codec::read(&all.slice(extent)) {
                 Ok(record) => page.records.push((key, record.into())),
                 Err(_) => page.damaged.push(key),
             }
@@ -373,8 +373,8 @@ mod tests {
                 .records
                 .iter()
                 .map(|(key, record)| (key.hash64(), record.as_lww().map(LwwRecord::highest)));
-            let sound = held[..100].iter().filter(|number| **number != 8);
-            assert!(clocks.eq(sound.map(|number| (*number, Some(Hlc(1 + u64::from(number % 3 == 0)))))));
+            let intact = held[..100].iter().filter(|number| **number != 8);
+            assert!(clocks.eq(intact.map(|number| (*number, Some(Hlc(1 + u64::from(number % 3 == 0)))))));
             let summary = scan().summary(&ask, &shared.tombstones_passed).expect("readable");
             assert_eq!(
                 (&summary.damaged, &summary.next),

@@ -7,7 +7,7 @@ use std::time::Instant;
 use crate::api::completions::Completions;
 use crate::api::options::Faults;
 use crate::api::stats::StoreStats;
-use crate::disk::read_latency::ReadPace;
+use crate::disk::read_latency::ReadLatency;
 use crate::shared::readers::Readers;
 use crate::tables::read_ahead::ReadAhead;
 use crate::tables::trees::Tables;
@@ -28,8 +28,8 @@ pub(crate) struct Shared {
     /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
     pub background: Readers,
     /// The same for the scrub and for discards, which may take minutes.
-    pub checker: Readers,
-    pub pace: ReadPace,
+    pub scrub_reader: Readers,
+    pub read_latency: ReadLatency,
     /// The thread that looks up the keys of pipelines ahead of the node's thread.
     pub read_ahead_helper: Readers,
     pub read_ahead: ReadAhead,
@@ -57,8 +57,8 @@ impl Shared {
             loaders: Readers::default(),
             reader: Readers::default(),
             background: Readers::default(),
-            checker: Readers::default(),
-            pace: ReadPace::default(),
+            scrub_reader: Readers::default(),
+            read_latency: ReadLatency::default(),
             read_ahead_helper: Readers::default(),
             read_ahead: ReadAhead::default(),
             completions,

@@ -12,9 +12,9 @@ use crate::tables::error::guard;
 
 /// For each table, what becomes garbage with it.
 #[derive(Default)]
-pub(super) struct Links(BTreeMap<TableId, FragmentationMap>);
+pub(super) struct BlobLinks(BTreeMap<TableId, FragmentationMap>);
 
-impl Links {
+impl BlobLinks {
     /// Keeps those of these tables, and no others.
     pub(crate) fn follow<'a>(&mut self, tables: impl Iterator<Item = &'a Table>) {
         let mut before = std::mem::take(&mut self.0);

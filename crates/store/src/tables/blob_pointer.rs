@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use lsm_tree::{InternalValue, ValueType};
 
-pub(super) struct Place {
+pub(super) struct BlobPointer {
     pub file: u64,
     /// On the disk.
     pub bytes: u64,
@@ -16,7 +16,7 @@ pub(super) struct Place {
     pub value_bytes: u64,
 }
 
-impl Place {
+impl BlobPointer {
     /// The file, for a tree in `dir`.
     pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("blobs/{}", self.file))
@@ -24,7 +24,7 @@ impl Place {
 }
 
 /// `None` if the entry holds its value itself.
-pub(super) fn place_of(entry: &InternalValue) -> Option<Place> {
+pub(super) fn pointer_of(entry: &InternalValue) -> Option<BlobPointer> {
     if entry.key.value_type != ValueType::Indirection {
         return None;
     }
@@ -35,7 +35,7 @@ pub(super) fn place_of(entry: &InternalValue) -> Option<Place> {
             .rfold(0, |high, digit| high << 7 | u64::from(digit & 0x7f))
     };
     let mut numbers = numbers.map(of_digits).skip(1);
-    Some(Place {
+    Some(BlobPointer {
         file: numbers.next()?,
         bytes: numbers.next()?,
         value_bytes: numbers.next()?,

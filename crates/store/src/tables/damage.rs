@@ -57,17 +57,17 @@ impl Tables {
     /// expose versions that were since replaced. If the damaged table reaches beyond the range, its sound blocks stay.
     pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
-        let given_up = self.give_up(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
-        let given_up = given_up.and_then(|()| self.rewrite(corrupt));
+        let discarded = self.drop_damaged_range(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
+        let discarded = discarded.and_then(|()| self.rewrite(corrupt));
         self.resume_merges();
-        match &given_up {
+        match &discarded {
             Ok(()) => tracing::warn!(file = corrupt.file, "a damaged file was given up"),
             Err(error) => tracing::error!(%error, file = corrupt.file, "a damaged file can't be given up"),
         }
-        given_up.map_err(|_| StoreError::Unreadable)
+        discarded.map_err(|_| StoreError::Unreadable)
     }
 
-    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
+    pub(super) fn drop_damaged_range(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
         let records = &self.records;
         // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
         let _no_merge = records.stop_merge();
@@ -79,7 +79,7 @@ impl Tables {
                 let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved))?;
                 return Some(name.map(|name| (name, None)));
             }
-            let item = all.next()?.and_then(|name| self.rescue(name));
+            let item = all.next()?.and_then(|name| self.read_or_remove(name));
             Some(item.inspect(|item| (saved, space) = (item.0.clone(), space.saturating_sub(weight(item)))))
         });
         let mut items = items.peekable();
@@ -129,7 +129,7 @@ impl Tables {
         let mut unread = current.tree.approximate_len();
         let names = current.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
         let items = distinct(names)
-            .map(|name| self.rescue(name?))
+            .map(|name| self.read_or_remove(name?))
             .filter_ok(|item| item.1.is_some());
         flush(&to.records, items)?;
         // In the last level no merge has to take them all at once.
@@ -138,7 +138,7 @@ impl Tables {
     }
 
     /// The name with its record; without one if it was removed or is lost.
-    fn rescue(&self, name: Bytes) -> Item {
+    fn read_or_remove(&self, name: Bytes) -> Item {
         match guard(|| self.records.read().get(&name, Wait::Always)) {
             Err(error) if is_lost(&error) => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);

@@ -24,7 +24,7 @@ pub(super) fn unusable(why: impl Display) -> io::Error {
     io::Error::other(format!("the tables can't be used: {why}"))
 }
 
-fn of_engine(error: Error) -> io::Error {
+fn from_engine(error: Error) -> io::Error {
     match error {
         // A file that ends before what its index says is in it is damaged.
         Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => error,
@@ -40,7 +40,7 @@ fn of_engine(error: Error) -> io::Error {
     }
 }
 
-fn of_panic(panic: Box<dyn Any + Send>) -> io::Error {
+fn from_panic(panic: Box<dyn Any + Send>) -> io::Error {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     match text.or_else(|| panic.downcast_ref().copied()).unwrap_or("a panic") {
         text if text.contains(VALUE_IS_GONE) => damaged(text),
@@ -55,7 +55,7 @@ pub(crate) fn is_lost(error: &io::Error) -> bool {
 
 /// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
 /// after any other failure the next read may succeed.
-pub(super) fn of_read(error: io::Error) -> StoreError {
+pub(super) fn to_store_error(error: io::Error) -> StoreError {
     if error.kind() == ErrorKind::WouldBlock {
         return StoreError::Unreadable;
     }
@@ -67,7 +67,7 @@ pub(super) fn of_read(error: io::Error) -> StoreError {
 }
 
 /// Tells a system error from damage.
-pub(super) fn of_open(error: io::Error, dir: &Path) -> OpenError {
+pub(super) fn to_open_error(error: io::Error, dir: &Path) -> OpenError {
     match error.kind() {
         // The trailer was looked for before the beginning of the file.
         ErrorKind::InvalidInput => OpenError::damaged(dir, "a table is empty, or lacks its end"),
@@ -91,7 +91,7 @@ pub(super) fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> io::Result
     let before = IS_GUARDED.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));
     IS_GUARDED.set(before);
-    done.map_err(of_panic)?.map_err(of_engine)
+    done.map_err(from_panic)?.map_err(from_engine)
 }
 
 /// Guards each step of an iterator.

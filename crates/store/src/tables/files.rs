@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use lsm_tree::AbstractTree;
+use lsm_tree::{AbstractTree, Table};
 
+use crate::base::ranges::NameRange;
 use crate::tables::error::guard;
 use crate::tables::folders::FOLDERS;
 use crate::tables::trash;
@@ -25,7 +26,7 @@ pub(crate) struct TableFile {
     pub sum: u128,
     pub bytes: u64,
     /// First and last names of the tables that depend on it.
-    pub names: Vec<(Bytes, Bytes)>,
+    pub names: Vec<NameRange>,
 }
 
 impl Tables {
@@ -52,6 +53,15 @@ impl Tables {
     }
 }
 
+/// The range of names that a table spans.
+pub(super) fn names_of(table: &Table) -> NameRange {
+    let range = &table.metadata.key_range;
+    NameRange {
+        first: Bytes::copy_from_slice(range.min()),
+        last: Bytes::copy_from_slice(range.max()),
+    }
+}
+
 fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
     let version = tree.read().tree.current_version();
     let mut files = BTreeMap::new();
@@ -65,8 +75,7 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
         files.insert(BLOBS | blobs.id(), file);
     }
     for table in version.iter_tables() {
-        let range = &table.metadata.key_range;
-        let names = (Bytes::copy_from_slice(range.min()), Bytes::copy_from_slice(range.max()));
+        let names = names_of(table);
         let linked = guard(|| table.list_blob_file_references()).ok().flatten();
         for linked in linked.unwrap_or_default() {
             // One that the manifest lacks is listed too, so a scrub finds it damaged.

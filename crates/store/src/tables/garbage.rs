@@ -15,10 +15,10 @@ use crate::disk::page_cache::Wait;
 use crate::tables::blob_pointer;
 use crate::tables::error::guard;
 use crate::tables::lookup::{NEWEST, TableReader};
-use crate::tables::runs::Current;
+use crate::tables::runs::TreeSnapshot;
 use crate::tables::space::{index_of, rest_fits};
 use crate::tables::tree::{BLOCK_BYTES, Tree};
-use crate::tables::trees::{Kind, Tables};
+use crate::tables::trees::{Tables, TreeKind};
 use crate::tables::writes::merge_by;
 
 /// An entry costs a merge or a scan about as much time as this many bytes do.
@@ -34,7 +34,7 @@ const SAMPLE_NAMES: u64 = 1_024;
 /// They come from at most this many of its blocks.
 const SAMPLE_BLOCKS: u64 = 128;
 /// A survey begins no further table after this long, since merges that are due wait meanwhile.
-const SURVEY_TIME: Duration = Duration::from_millis(300);
+const ESTIMATE_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// What a merge of all tables would free and what it would read, in bytes.
 pub(crate) struct Garbage {
@@ -58,21 +58,23 @@ impl Garbage {
 
 impl Tables {
     /// Looks at tables that are new. False if some are left for the next call.
-    pub(crate) fn survey(&self) -> bool {
-        let until = Instant::now() + SURVEY_TIME;
-        [&self.records, &self.facts].iter().all(|tree| survey(tree, until))
+    pub(crate) fn estimate_garbage(&self) -> bool {
+        let until = Instant::now() + ESTIMATE_TIME_MAX;
+        [&self.records, &self.facts]
+            .iter()
+            .all(|tree| update_estimate(tree, until))
     }
 
     /// As far as it is surveyed.
-    pub(crate) fn garbage(&self, kind: Kind) -> Garbage {
+    pub(crate) fn garbage(&self, kind: TreeKind) -> Garbage {
         let (tree, mut read_bytes) = (self.tree(kind), 0);
-        let (current, mut survey) = (tree.read(), lock(&tree.survey));
+        let (current, mut estimate) = (tree.read(), lock(&tree.estimate));
         let values = current.tree.stale_blob_bytes();
-        survey.values_left = survey.values_left.min(values);
-        let values_bytes = values - survey.values_left;
+        estimate.values_left = estimate.values_left.min(values);
+        let values_bytes = values - estimate.values_left;
         let mut bytes = values_bytes;
         for table in current.tables() {
-            bytes += table.tombstone_count() * TOMBSTONE_BYTES + survey.replaced.get(&table.id()).unwrap_or(&0);
+            bytes += table.tombstone_count() * TOMBSTONE_BYTES + estimate.replaced.get(&table.id()).unwrap_or(&0);
             let uncompressed = table.metadata.data_block_count * u64::from(BLOCK_BYTES);
             read_bytes += uncompressed.max(table.metadata.file_size) + table.metadata.item_count * ENTRY_BYTES;
         }
@@ -90,15 +92,15 @@ impl Tables {
 
     /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or
     /// if commits came to wait for it.
-    pub(crate) fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
+    pub(crate) fn compact(&self, kind: TreeKind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
         // One merge finds the garbage in files of values. The next ones remove it, a part at a time.
         loop {
             let space = self.fit_into(space) / 2;
-            tree.brake.may_wait.store(true, Relaxed);
+            tree.control.may_wait.store(true, Relaxed);
             let merged = merge_wholly(tree, space);
-            tree.brake.may_wait.store(false, Relaxed);
+            tree.control.may_wait.store(false, Relaxed);
             if !merged? {
                 return Ok(false);
             }
@@ -108,7 +110,7 @@ impl Tables {
             }
             let values = tree.read().tree.stale_blob_bytes();
             if values_before.replace(values).is_some_and(|before| values >= before) {
-                lock(&tree.survey).values_left = values;
+                lock(&tree.estimate).values_left = values;
                 return Ok(true);
             }
             // Merges that are due come first. What is left is found again.
@@ -122,27 +124,27 @@ impl Tables {
 fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
     // Not the list of tables itself: the merge would wait for it to be let go.
     let index = tree.read().tree.clone();
-    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.brake))?;
+    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.control))?;
     drop(index);
     let table_bytes = tree.table_bytes();
     Ok(fits && merge_by(tree, |tree| tree.major_compact(table_bytes, NEWEST))?)
 }
 
-fn survey(tree: &Tree, until: Instant) -> bool {
+fn update_estimate(tree: &Tree, until: Instant) -> bool {
     loop {
         // A flush waits for the list of tables to be let go, so it is held for one look-up at a time.
         let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flat_map(|run| run.to_vec()));
-        let mut survey = lock(&tree.survey);
-        survey
+        let mut estimate = lock(&tree.estimate);
+        estimate
             .replaced
             .retain(|id, _| tables.iter().any(|table| table.id() == *id));
-        let Some(table) = tables.iter().find(|table| !survey.replaced.contains_key(&table.id())) else {
+        let Some(table) = tables.iter().find(|table| !estimate.replaced.contains_key(&table.id())) else {
             return true;
         };
         if Instant::now() >= until {
             return false;
         }
-        survey.replaced.insert(table.id(), replaced_by(tree, table));
+        estimate.replaced.insert(table.id(), replaced_by(tree, table));
     }
 }
 
@@ -158,10 +160,10 @@ fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
 }
 
 /// What the newest record of a name takes, in the runs from this one on.
-fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
+fn stored_bytes(current: &TreeSnapshot, first_run: usize, name: &[u8]) -> u64 {
     let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
     found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
-        let separated = blob_pointer::place_of(&found).map_or(0, |place| place.bytes);
+        let separated = blob_pointer::pointer_of(&found).map_or(0, |pointer| pointer.bytes);
         ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
     })
 }
@@ -193,8 +195,8 @@ mod tests {
     }
 
     fn is_worth_a_merge(tables: &Tables) -> bool {
-        while !tables.survey() {}
-        tables.garbage(Kind::Records).is_worth_a_merge()
+        while !tables.estimate_garbage() {}
+        tables.garbage(TreeKind::Records).is_worth_a_merge()
     }
 
     #[test]
@@ -206,8 +208,8 @@ mod tests {
         assert!(!is_worth_a_merge(tables), "more than the least, and an eighth");
         write(tables, 5_000..12_000, 1);
         assert!(is_worth_a_merge(tables));
-        assert!(!tables.compact(Kind::Records, 1 << 20).expect("no space"));
-        assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+        assert!(!tables.compact(TreeKind::Records, 1 << 20).expect("no space"));
+        assert!(tables.compact(TreeKind::Records, 1 << 30).expect("merged"));
         assert!(!is_worth_a_merge(tables) && tables.disk_bytes() < 30 << 20);
         assert!((0..40_000_u32).all(|at| {
             tables
@@ -224,7 +226,7 @@ mod tests {
         for (replaced, left_mb) in [(0..80, 40), (80..200, 20), (200..400, 0)] {
             write(tables, replaced, 1);
             assert!(is_worth_a_merge(tables));
-            assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+            assert!(tables.compact(TreeKind::Records, 1 << 30).expect("merged"));
             assert!(!is_worth_a_merge(tables));
             assert_eq!(tables.disk_bytes() / 1_000_000, left_mb);
         }
@@ -234,7 +236,7 @@ mod tests {
     fn a_merge_for_garbage_gives_way_when_commits_wait() {
         let (_dir, tables) = new_tables();
         (0..RUNS_MAX).for_each(|_| write(&tables, 0..2, 1));
-        assert!(!tables.compact(Kind::Records, 1 << 30).expect("stopped"));
+        assert!(!tables.compact(TreeKind::Records, 1 << 30).expect("stopped"));
         assert!(tables.merge().expect("merged"));
     }
 

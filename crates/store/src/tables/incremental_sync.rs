@@ -22,7 +22,7 @@ const LISTING_FACTOR: u32 = 50;
 
 /// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count:
 /// Linux (4.13 and later) reports a failed write to the writer's own handle too.
-pub(super) fn trickling<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
+pub(super) fn with_incremental_sync<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_writes, ended) = channel::<()>();
         let _ = std::thread::Builder::new().spawn_scoped(scope, move || {

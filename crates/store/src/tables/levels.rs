@@ -62,9 +62,9 @@ impl Tables {
         let Some(strategy) = next_range(tree, space).filter(|_| !self.is_damaged()) else {
             return Ok(false);
         };
-        tree.brake.may_wait.store(true, Relaxed);
+        tree.control.may_wait.store(true, Relaxed);
         let merged = merge(tree, strategy);
-        tree.brake.may_wait.store(false, Relaxed);
+        tree.control.may_wait.store(false, Relaxed);
         merged
     }
 }

@@ -23,7 +23,11 @@ pub(super) const BEFORE: &str = "before";
 const NEXT: &str = "next";
 
 /// A table as a manifest names it.
-pub(super) type Listed = (TableId, Checksum);
+#[derive(Clone, Copy)]
+pub(super) struct ListedTable {
+    pub id: TableId,
+    pub sum: Checksum,
+}
 
 /// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have
 /// failed, one of them half written over the other, the state before them counts. Gives the number of the manifest that
@@ -40,8 +44,8 @@ pub(super) fn verify(dir: &Path) -> io::Result<u64> {
 }
 
 /// Writes the manifest after this one, which has `new` in the place of `old`. It is not in force yet.
-pub(super) fn write_next(dir: &Path, number: u64, old: Listed, new: Listed) -> io::Result<()> {
-    let entry = |(id, sum): Listed| [&id.to_le_bytes()[..], &[0], &sum.into_u128().to_le_bytes()].concat();
+pub(super) fn write_next(dir: &Path, number: u64, old: ListedTable, new: ListedTable) -> io::Result<()> {
+    let entry = |ListedTable { id, sum }| [&id.to_le_bytes()[..], &[0], &sum.into_u128().to_le_bytes()].concat();
     let (mut manifest, old) = (std::fs::read(path(dir, number))?, entry(old));
     let at = manifest.windows(old.len()).position(|bytes| bytes == old);
     let at = at.ok_or_else(|| unusable("the table to be replaced is not in the manifest"))?;
@@ -76,6 +80,6 @@ fn verify_named(dir: &Path, name: &str) -> io::Result<u64> {
     let (number, sum) = current.split_first_chunk().ok_or_else(wrong)?;
     let number = u64::from_le_bytes(*number);
     let manifest = std::fs::read(path(dir, number))?;
-    let is_sound = sum.starts_with(&XxHash3_128::oneshot(&manifest).to_le_bytes());
-    is_sound.then_some(number).ok_or_else(wrong)
+    let is_valid = sum.starts_with(&XxHash3_128::oneshot(&manifest).to_le_bytes());
+    is_valid.then_some(number).ok_or_else(wrong)
 }

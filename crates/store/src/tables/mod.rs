@@ -4,7 +4,6 @@
 
 mod blob_links;
 mod blob_pointer;
-mod brake;
 mod damage;
 pub(crate) mod error;
 pub(crate) mod files;
@@ -15,6 +14,7 @@ mod incremental_sync;
 mod levels;
 mod lookup;
 mod manifest;
+mod merge_control;
 pub(crate) mod read_ahead;
 mod rewrite;
 mod runs;

@@ -15,24 +15,34 @@ use lsm_tree::{Checksum, CompressionType, InternalValue, TableId};
 use torc_core::model::storage::Corruption;
 
 use crate::base::lock::lock;
+use crate::base::ranges::NameRange;
 use crate::disk::errors::damaged;
 use crate::disk::page_cache::Wait;
 use crate::tables::blob_pointer;
 use crate::tables::error::{guard, is_lost};
+use crate::tables::files::names_of;
 use crate::tables::lookup::TableReader;
 use crate::tables::trees::Tables;
 
-/// The first and the last of some names.
-type Names = (Bytes, Bytes);
+/// The result of copying a damaged table.
+struct CopiedTable {
+    /// The checksum of the copy; `None` if no entry could be copied.
+    sum: Option<Checksum>,
+    /// A range that covers all names of the damaged blocks; `None` if no entry was lost.
+    lost: Option<NameRange>,
+}
 
 impl Tables {
     /// The names that the damaged blocks of this table may have held; its first name, if all its records can be read.
     /// `None` if the file is no table of records, or if its blocks can't be told apart.
-    pub(crate) fn lost_names(&self, file: &Path) -> Option<Names> {
+    pub(crate) fn lost_names(&self, file: &Path) -> Option<NameRange> {
         let table = self.table_at(file)?;
-        let lost = self.read_sound(&table, |_| Ok(())).ok()?;
-        let (first, _) = names_of(&table);
-        Some(lost.unwrap_or((first.clone(), first)))
+        let lost = self.read_intact(&table, |_| Ok(())).ok()?;
+        let first = names_of(&table).first;
+        Some(lost.unwrap_or(NameRange {
+            first: first.clone(),
+            last: first,
+        }))
     }
 
     /// Replaces the file with a copy of its sound blocks, if it is still there. The names of `corrupt` must have been
@@ -43,18 +53,20 @@ impl Tables {
             return Ok(());
         };
         let replaced = self.records.replace_table(&table, |path, id| {
-            let (sum, lost) = self.copy(&table, path, id)?;
+            let CopiedTable { sum, lost } = self.copy(&table, path, id)?;
             // The replicas of other names still count as complete.
             match lost {
-                Some((first, last)) if first < corrupt.first || last > corrupt.last => Err(damaged("more than before")),
+                Some(lost) if lost.first < corrupt.first || lost.last > corrupt.last => {
+                    Err(damaged("more than before"))
+                }
                 _ => sum.ok_or_else(|| damaged("none of its blocks is sound")),
             }
         });
         if replaced
             .as_ref()
-            .is_err_and(|error| is_lost(error) || is_of_engine(error))
+            .is_err_and(|error| is_lost(error) || is_engine_failure(error))
         {
-            let (first, last) = names_of(&table);
+            let NameRange { first, last } = names_of(&table);
             let file = corrupt.file.clone();
             lock(&self.corrupt).push(Corruption { first, last, file });
         }
@@ -68,7 +80,7 @@ impl Tables {
     }
 
     /// Writes the sound entries into a new file. Gives its checksum unless it is empty, and the names that are lost.
-    fn copy(&self, table: &TableReader, path: &Path, id: TableId) -> io::Result<(Option<Checksum>, Option<Names>)> {
+    fn copy(&self, table: &TableReader, path: &Path, id: TableId) -> io::Result<CopiedTable> {
         let mut writer = guard(|| Writer::new(path.to_owned(), id, 0))?
             .use_partitioned_index()
             .use_partitioned_filter()
@@ -77,22 +89,23 @@ impl Tables {
             .use_data_block_size(self.records.block_bytes());
         // The table's own list of its files of values has no checksum, so it is made anew.
         let mut links = Vec::new();
-        let lost = self.read_sound(table, |entry| {
+        let lost = self.read_intact(table, |entry| {
             add_link(&mut links, &entry);
             writer.write(entry)
         })?;
         for link in links {
             writer.link_blob_file(link.blob_file_id, link.len, link.bytes, link.on_disk_bytes);
         }
-        Ok((guard(|| writer.finish())?.map(|(_, sum)| sum), lost))
+        let sum = guard(|| writer.finish())?.map(|(_, sum)| sum);
+        Ok(CopiedTable { sum, lost })
     }
 
     /// Gives `take` the entries of all sound blocks, in order. Returns names between which all others lie.
-    fn read_sound(
+    fn read_intact(
         &self,
         table: &TableReader,
         mut take: impl FnMut(InternalValue) -> lsm_tree::Result<()>,
-    ) -> io::Result<Option<Names>> {
+    ) -> io::Result<Option<NameRange>> {
         let read = |handle, kind| match guard(|| table.read(handle, kind, Wait::Always)) {
             Ok(block) => Ok(Some(block)),
             Err(error) => match self.read_errors.note(&table.path, error) {
@@ -102,10 +115,14 @@ impl Tables {
         };
         let top = read(table.regions.tli, BlockType::Index)?.filter(|_| table.regions.index.is_some());
         let top = top.ok_or_else(|| damaged("it has no list of its index blocks"))?;
-        let (mut lost, mut passed): (Option<Names>, _) = (None, names_of(table).0);
-        let mut pass = |last: Bytes, is_sound: bool| {
-            if !is_sound {
-                lost.get_or_insert((passed.clone(), Bytes::new())).1 = last.clone();
+        let (mut lost, mut passed): (Option<NameRange>, _) = (None, names_of(table).first);
+        let mut pass = |last: Bytes, is_valid: bool| {
+            if !is_valid {
+                let first = lost.take().map_or_else(|| passed.clone(), |lost| lost.first);
+                lost = Some(NameRange {
+                    first,
+                    last: last.clone(),
+                });
             }
             passed = last;
         };
@@ -131,13 +148,8 @@ impl Tables {
 }
 
 /// True if `lsm-tree` gave up, as it does when another table can't be opened.
-fn is_of_engine(error: &io::Error) -> bool {
+fn is_engine_failure(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidInput)
-}
-
-fn names_of(table: &TableReader) -> Names {
-    let range = &table.metadata.key_range;
-    (Bytes::copy_from_slice(range.min()), Bytes::copy_from_slice(range.max()))
 }
 
 /// The blocks in a list, each with its last name.
@@ -150,13 +162,13 @@ fn listed(list: &IndexBlock) -> Vec<(BlockHandle, Bytes)> {
 }
 
 fn add_link(links: &mut Vec<LinkedFile>, entry: &InternalValue) {
-    let Some(place) = blob_pointer::place_of(entry) else {
+    let Some(pointer) = blob_pointer::pointer_of(entry) else {
         return;
     };
-    let at = links.partition_point(|link| link.blob_file_id < place.file);
-    if links.get(at).is_none_or(|link| link.blob_file_id != place.file) {
+    let at = links.partition_point(|link| link.blob_file_id < pointer.file);
+    if links.get(at).is_none_or(|link| link.blob_file_id != pointer.file) {
         let link = LinkedFile {
-            blob_file_id: place.file,
+            blob_file_id: pointer.file,
             bytes: 0,
             on_disk_bytes: 0,
             len: 0,
@@ -164,6 +176,6 @@ fn add_link(links: &mut Vec<LinkedFile>, entry: &InternalValue) {
         links.insert(at, link);
     }
     links[at].len += 1;
-    links[at].bytes += place.value_bytes;
-    links[at].on_disk_bytes += place.bytes;
+    links[at].bytes += pointer.value_bytes;
+    links[at].on_disk_bytes += pointer.bytes;
 }

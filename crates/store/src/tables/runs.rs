@@ -31,7 +31,7 @@ type Entry = lsm_tree::Result<(Slice, Option<Slice>)>;
 /// Tables whose names don't overlap, in order.
 type Run = Arc<[Arc<TableReader>]>;
 /// A range of names.
-type Names = (Bound<Slice>, Bound<Slice>);
+type NameBounds = (Bound<Slice>, Bound<Slice>);
 
 /// In which tables names are looked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(super) enum Among {
     Wider,
 }
 
-pub(super) struct Current {
+pub(super) struct TreeSnapshot {
     pub tree: AnyTree,
     /// The version of the tree that has these files.
     pub version_id: u64,
@@ -58,7 +58,7 @@ pub(super) struct Current {
     errors: Arc<ReadErrors>,
 }
 
-impl Current {
+impl TreeSnapshot {
     /// The tables that were in `before` keep their readers, unless the tree was reopened. Filters stay in memory up to
     /// `filter_bytes_max`: first those of the upper levels, where a byte of filter is asked most often.
     pub(crate) fn new(
@@ -113,12 +113,12 @@ impl Current {
         let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
-        let stored = match blob_pointer::place_of(&found) {
+        let stored = match blob_pointer::pointer_of(&found) {
             // A separated value, which only the tree can find.
-            Some(place) => {
+            Some(pointer) => {
                 wait.allow_unknown()?;
                 let stored = self.tree.get(name, NEWEST);
-                stored.map_err(|error| noted(&self.errors, &place.path(&self.tree.tree_config().path), error))?
+                stored.map_err(|error| noted(&self.errors, &pointer.path(&self.tree.tree_config().path), error))?
             }
             None => (!found.is_tombstone()).then_some(found.value),
         };
@@ -195,10 +195,10 @@ impl Current {
             .filter_ok(move |entry| is_wanted(&entry.key.user_key))
             .map(move |entry| {
                 let entry = entry?;
-                let stored = match blob_pointer::place_of(&entry) {
-                    Some(place) => {
+                let stored = match blob_pointer::pointer_of(&entry) {
+                    Some(pointer) => {
                         let stored = follow(separated.iter_mut().flatten(), &entry.key.user_key);
-                        Some(stored.map_err(|error| noted(&errors, &place.path(&tree.tree_config().path), error))?)
+                        Some(stored.map_err(|error| noted(&errors, &pointer.path(&tree.tree_config().path), error))?)
                     }
                     None => (!entry.is_tombstone()).then_some(entry.value),
                 };
@@ -212,9 +212,9 @@ impl Current {
         run: Arc<R>,
         list: fn(&R) -> &[T],
         table: fn(&T) -> &Table,
-        range: &Names,
+        range: &NameBounds,
     ) -> BoxedIterator<'static> {
-        let (from, end): (Names, Names) = ((range.0.clone(), Unbounded), (Unbounded, range.1.clone()));
+        let (from, end): (NameBounds, NameBounds) = ((range.0.clone(), Unbounded), (Unbounded, range.1.clone()));
         let first = list(&run).partition_point(|of| !from.contains(table(of).metadata.key_range.max()));
         let beyond = list(&run).partition_point(|of| end.contains(table(of).metadata.key_range.min()));
         let (range, errors) = (range.clone(), Arc::clone(&self.errors));

@@ -8,8 +8,8 @@ use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, AnyTree, BlobTree, Guard};
 
 use crate::base::lock::lock;
-use crate::tables::brake::Brake;
 use crate::tables::lookup::NEWEST;
+use crate::tables::merge_control::MergeControl;
 use crate::tables::table_sizes::FILE_BYTES;
 use crate::tables::tree::{Reclaimed, Tree};
 use crate::tables::trees::Tables;
@@ -82,19 +82,24 @@ impl Tables {
 /// Merges all tables into the last level, where removed names go too.
 fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
     let all_fit = index_of(&tree.read().tree).disk_space() <= space;
-    let values = (tree.read().tree.stale_blob_bytes(), tree.parts.load(Relaxed));
-    let is_done = |last: Reclaimed| last.values == values && (last.was_merged_wholly || !all_fit);
+    let stale_blob_bytes = tree.read().tree.stale_blob_bytes();
+    let move_parts = tree.move_parts.load(Relaxed);
+    let is_done = |last: Reclaimed| {
+        let is_unchanged = last.stale_blob_bytes == stale_blob_bytes && last.move_parts == move_parts;
+        is_unchanged && (last.was_merged_wholly || !all_fit)
+    };
     if lock(&tree.reclaimed).is_some_and(is_done) {
         return Ok(false);
     }
     // Before the merge, so that a flush beside it is not forgotten.
     *lock(&tree.reclaimed) = Some(Reclaimed {
-        values,
+        stale_blob_bytes,
+        move_parts,
         was_merged_wholly: false,
     });
-    let (reclaimed, brake, table_bytes) = (&tree.reclaimed, &tree.brake, tree.table_bytes());
+    let (reclaimed, control, table_bytes) = (&tree.reclaimed, &tree.control, tree.table_bytes());
     let merged = merge_by(tree, |tree| {
-        if all_fit || rest_fits(tree, space, brake)? {
+        if all_fit || rest_fits(tree, space, control)? {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
             return tree.major_compact(table_bytes, NEWEST);
         }
@@ -108,12 +113,12 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
 }
 
 /// True if the records that a merge would keep fit, even uncompressed. That reads them, so the brake stops it too.
-pub(super) fn rest_fits(tree: &AnyTree, space: u64, brake: &Brake) -> lsm_tree::Result<bool> {
+pub(super) fn rest_fits(tree: &AnyTree, space: u64, control: &MergeControl) -> lsm_tree::Result<bool> {
     let mut bytes = 0;
     for item in index_of(tree).iter(NEWEST, None) {
         let (name, stored) = item.into_inner()?;
         bytes += (name.len() + stored.len() + ENTRY_BYTES) as u64;
-        if bytes > space || brake.is_on() {
+        if bytes > space || control.must_end() {
             return Ok(false);
         }
     }

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::shrink::{PIECE_BYTES, shrink};
 use crate::tables::folders::{FOLDERS, numbers_in};
-use crate::tables::runs::Current;
+use crate::tables::runs::TreeSnapshot;
 
 const TRASH: &str = "trash";
 
 /// Links the large files that `before` has and `now` lacks. `dir` is that of their tree.
-pub(super) fn add_replaced(dir: &Path, before: &Current, now: &Current) {
+pub(super) fn add_replaced(dir: &Path, before: &TreeSnapshot, now: &TreeSnapshot) {
     if before.version_id == now.version_id {
         return;
     }
@@ -60,7 +60,7 @@ fn unread(dir: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Of the files in each of [`FOLDERS`].
-fn numbers_of(current: &Current) -> [BTreeSet<u64>; 2] {
+fn numbers_of(current: &TreeSnapshot) -> [BTreeSet<u64>; 2] {
     let tables = current.tables().map(|table| table.id());
     let blobs = current.blob_files.iter().map(|blobs| blobs.id());
     [tables.collect(), blobs.collect()]

@@ -22,15 +22,15 @@ use lsm_tree::{
 };
 
 use crate::base::lock::lock;
-use crate::disk::errors::is_for_want_of_space;
+use crate::disk::errors::is_out_of_resources;
 use crate::disk::read_errors::ReadErrors;
-use crate::tables::blob_links::Links;
-use crate::tables::brake::Brake;
+use crate::tables::blob_links::BlobLinks;
 use crate::tables::error::guard;
 use crate::tables::folders::numbers_in;
 use crate::tables::lookup::NEWEST;
-use crate::tables::manifest::{self, BEFORE, CURRENT};
-use crate::tables::runs::Current;
+use crate::tables::manifest::{self, BEFORE, CURRENT, ListedTable};
+use crate::tables::merge_control::MergeControl;
+use crate::tables::runs::TreeSnapshot;
 use crate::tables::table_sizes::TableSizes;
 use crate::tables::trash;
 
@@ -45,7 +45,7 @@ pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
 /// What is known of a tree's garbage.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct GarbageEstimate {
     /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
     pub replaced: BTreeMap<TableId, u64>,
     /// Garbage in files of values that has too little of each file to be removed.
@@ -55,9 +55,10 @@ pub(super) struct Survey {
 /// How a tree was when its garbage was last reclaimed.
 #[derive(Clone, Copy)]
 pub(super) struct Reclaimed {
-    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next
-    /// removes it.
-    pub values: (u64, u64),
+    /// The garbage in value files. One merge finds such garbage, and only the next one removes it.
+    pub stale_blob_bytes: u64,
+    /// [`Tree::move_parts`] at that time.
+    pub move_parts: u64,
     pub was_merged_wholly: bool,
 }
 
@@ -68,8 +69,8 @@ pub(super) struct Tree {
     open: Box<dyn Fn(u64, u32) -> io::Result<AnyTree> + Send + Sync>,
     /// Each flush takes a number: of two states of a name, the one with the higher number counts.
     pub numbers: SequenceNumberCounter,
-    pub brake: Brake,
-    current: RwLock<Arc<Current>>,
+    pub control: MergeControl,
+    current: RwLock<Arc<TreeSnapshot>>,
     /// Counted up after `current` is replaced.
     pub changes: AtomicU64,
     /// Each scan holds a clone.
@@ -79,7 +80,7 @@ pub(super) struct Tree {
     /// The last try to empty the trash has failed.
     pub is_trash_stuck: AtomicBool,
     /// Held while `current` is replaced.
-    looking: Mutex<()>,
+    publishing: Mutex<()>,
     /// Held by whoever merges, or must not meet a merge.
     pub merging: Mutex<()>,
     /// Held by whoever writes tables. Whoever opens the tree anew is alone.
@@ -88,7 +89,7 @@ pub(super) struct Tree {
     /// The highest number of a file with separated values that was ever there when the tree was opened anew.
     last_blobs: AtomicU64,
     /// Of the value files that are worth rewriting, a merge takes one in this many.
-    pub parts: AtomicU64,
+    pub move_parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
     pub table_sizes: TableSizes,
@@ -96,8 +97,8 @@ pub(super) struct Tree {
     pub filter_bytes_max: AtomicU64,
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
-    pub survey: Mutex<Survey>,
-    pub links: Mutex<Links>,
+    pub estimate: Mutex<GarbageEstimate>,
+    pub links: Mutex<BlobLinks>,
     errors: Arc<ReadErrors>,
 }
 
@@ -115,8 +116,8 @@ impl Tree {
         }
         trash::remove(dir);
         let numbers = SequenceNumberCounter::default();
-        let brake = Brake::default();
-        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
+        let control = MergeControl::default();
+        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(control.clone()));
         let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
@@ -124,44 +125,44 @@ impl Tree {
         };
         let tree = open(1, BLOCK_BYTES)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        let mut links = Links::default();
+        let mut links = BlobLinks::default();
         links.follow(tree.current_version().iter_tables());
         Ok(Self {
             dir: tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
-            brake,
-            current: RwLock::new(Current::new(tree, None, filter_bytes_max, errors)),
+            control,
+            current: RwLock::new(TreeSnapshot::new(tree, None, filter_bytes_max, errors)),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
             has_earlier_scans: AtomicBool::new(false),
             is_trash_stuck: AtomicBool::new(false),
-            looking: Mutex::default(),
+            publishing: Mutex::default(),
             merging: Mutex::default(),
             writing: RwLock::default(),
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
-            parts: AtomicU64::new(1),
+            move_parts: AtomicU64::new(1),
             block_bytes: AtomicU32::new(BLOCK_BYTES),
             table_sizes: TableSizes::default(),
             filter_bytes_max: AtomicU64::new(filter_bytes_max),
             reclaimed: Mutex::default(),
-            survey: Mutex::default(),
+            estimate: Mutex::default(),
             links: Mutex::new(links),
             errors: Arc::clone(errors),
         })
     }
 
     /// Its tables as they are now.
-    pub(crate) fn read(&self) -> Arc<Current> {
+    pub(crate) fn read(&self) -> Arc<TreeSnapshot> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Values are moved in at least this many parts from now on. That reopens the tree, so small changes are ignored.
     pub(crate) fn move_values_in(&self, parts: f64) {
-        let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
+        let (before, now) = (self.move_parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
-            self.reconfigure(|| self.parts.store(now, Relaxed));
+            self.reconfigure(|| self.move_parts.store(now, Relaxed));
         }
     }
 
@@ -171,9 +172,9 @@ impl Tree {
 
     /// Ends the merge that is under way. No other begins while the guard is held.
     pub(crate) fn stop_merge(&self) -> MutexGuard<'_, ()> {
-        self.brake.must_stop.store(true, Relaxed);
+        self.control.must_stop.store(true, Relaxed);
         let no_merge = lock(&self.merging);
-        self.brake.must_stop.store(false, Relaxed);
+        self.control.must_stop.store(false, Relaxed);
         no_merge
     }
 
@@ -199,16 +200,16 @@ impl Tree {
 
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
-        let alone = lock(&self.looking);
-        let now = Current::new(
+        let alone = lock(&self.publishing);
+        let now = TreeSnapshot::new(
             tree,
             Some(&self.read()),
             self.filter_bytes_max.load(Relaxed),
             &self.errors,
         );
         lock(&self.links).follow(now.tables());
-        self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
-        self.brake.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
+        self.control.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
+        self.control.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         self.changes.fetch_add(1, Release);
         trash::add_replaced(&self.dir, &before, &self.read());
@@ -224,7 +225,7 @@ impl Tree {
             self.has_earlier_scans.store(false, Relaxed);
         }
         let may_shrink = || !self.has_earlier_scans.load(Relaxed) && !self.must_reopen.load(Relaxed);
-        let is_gradual = || may_shrink() && self.brake.may_rest() && !self.brake.is_on();
+        let is_gradual = || may_shrink() && self.control.may_rest() && !self.control.must_end();
         let emptied = trash::empty(&self.dir, is_gradual);
         let was_stuck = self.is_trash_stuck.swap(emptied.is_err(), Relaxed);
         if let (Err(error), false) = (emptied, was_stuck) {
@@ -243,14 +244,14 @@ impl Tree {
             let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
-                    Err(error) if is_for_want_of_space(&error) => return Err(error),
+                    Err(error) if is_out_of_resources(&error) => return Err(error),
                     // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the
                     // manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
                 }
                 self.must_reopen.store(false, Relaxed);
-                self.brake.must_stop.store(false, Relaxed);
+                self.control.must_stop.store(false, Relaxed);
             }
         };
         let tree = self.read().tree.clone();
@@ -263,7 +264,7 @@ impl Tree {
             self.changed(tree);
         } else {
             self.must_reopen.store(true, Relaxed);
-            self.brake.must_stop.store(true, Relaxed);
+            self.control.must_stop.store(true, Relaxed);
         }
         done
     }
@@ -283,7 +284,11 @@ impl Tree {
         // Whatever fails from here on, the next write reopens the tree, which removes the file that is not listed.
         self.must_reopen.store(true, Relaxed);
         let sum = write(&path, id)?;
-        manifest::write_next(&self.dir, number, (old.id(), old.checksum()), (id, sum))?;
+        let old = ListedTable {
+            id: old.id(),
+            sum: old.checksum(),
+        };
+        manifest::write_next(&self.dir, number, old, ListedTable { id, sum })?;
         if let Err(error) = manifest::switch_to(&self.dir, number + 1).and_then(|()| self.reopen()) {
             // A tree that does not open can go on only with the manifest that it knows. `lsm-tree` deletes that one
             // before it deletes the old table, and then this fails.
@@ -302,7 +307,7 @@ impl Tree {
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
-        let tree = (self.open)(self.parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
+        let tree = (self.open)(self.move_parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
         while tree.next_table_id() < last_table {
             tree.get_next_table_id();
         }

@@ -15,7 +15,7 @@ use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
 use crate::metadata;
-use crate::tables::error::{guard, guarded, of_open, of_read};
+use crate::tables::error::{guard, guarded, to_open_error, to_store_error};
 use crate::tables::tree::{self, BLOCK_BYTES, RUNS_MAX, Tree};
 use crate::tables::writes::{Item, flush, merge, without_needless_tombstones};
 
@@ -34,12 +34,12 @@ pub(crate) type Entry = Result<(Slice, Option<Slice>), StoreError>;
 
 /// Each has tables of its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum TreeKind {
     Records,
     Facts,
 }
 
-impl Kind {
+impl TreeKind {
     pub(crate) const ALL: [Self; 2] = [Self::Records, Self::Facts];
 
     pub(crate) fn of(name: &[u8]) -> Self {
@@ -77,7 +77,7 @@ impl Tables {
         let open = |name, open_files_max, filter_bytes_max| {
             let dir = dir.join(name);
             Tree::open(&dir, Arc::clone(&cache), open_files_max, filter_bytes_max, &read_errors)
-                .map_err(|error| of_open(error, &dir))
+                .map_err(|error| to_open_error(error, &dir))
         };
         Ok(Self {
             records: open(
@@ -101,13 +101,13 @@ impl Tables {
     }
 
     pub(super) fn tree_of(&self, name: &[u8]) -> &Tree {
-        self.tree(Kind::of(name))
+        self.tree(TreeKind::of(name))
     }
 
-    pub(super) fn tree(&self, kind: Kind) -> &Tree {
+    pub(super) fn tree(&self, kind: TreeKind) -> &Tree {
         match kind {
-            Kind::Records => &self.records,
-            Kind::Facts => &self.facts,
+            TreeKind::Records => &self.records,
+            TreeKind::Facts => &self.facts,
         }
     }
 
@@ -141,7 +141,7 @@ impl Tables {
 
     /// What is stored under a name: a copy of its exact size.
     pub(crate) fn get(&self, name: &[u8], wait: Wait) -> Result<Option<Bytes>, StoreError> {
-        guard(|| self.tree_of(name).read().get(name, wait)).map_err(of_read)
+        guard(|| self.tree_of(name).read().get(name, wait)).map_err(to_store_error)
     }
 
     /// Has the disk begin to read the block of a name. Errors are left to the read that follows.
@@ -170,7 +170,7 @@ impl Tables {
         let scan = Arc::clone(&lock(&tree.scans));
         guarded(tree.read().entries(from, end, direction, is_wanted)).map(move |entry| {
             let _held = &scan;
-            entry.map_err(of_read)
+            entry.map_err(to_store_error)
         })
     }
 
@@ -223,11 +223,11 @@ impl Tables {
 
     /// Flushes and merges that are in no hurry may rest from now on, or may not.
     pub(crate) fn allow_rests(&self, are_allowed: bool) {
-        self.records.brake.are_rests_allowed.store(are_allowed, Relaxed);
+        self.records.control.are_rests_allowed.store(are_allowed, Relaxed);
     }
 
     pub(crate) fn are_rests_allowed(&self) -> bool {
-        self.records.brake.are_rests_allowed.load(Relaxed)
+        self.records.control.are_rests_allowed.load(Relaxed)
     }
 
     /// True if there is no space for more tables before some are merged.
@@ -237,6 +237,6 @@ impl Tables {
 
     /// Ends the merge that is under way, and all later ones. To be called when no tables will be written any more.
     pub(crate) fn stop(&self) {
-        self.records.brake.is_closed.store(true, Relaxed);
+        self.records.control.is_closed.store(true, Relaxed);
     }
 }

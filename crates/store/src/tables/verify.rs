@@ -6,6 +6,7 @@ use std::io::{self, BufRead};
 use torc_core::model::storage::Corruption;
 use twox_hash::xxhash3_128::Hasher;
 
+use crate::base::ranges::NameRange;
 use crate::disk::direct_io::DiskReader;
 use crate::disk::errors::damaged;
 use crate::tables::error::is_lost;
@@ -58,9 +59,9 @@ impl FileVerifier {
         let piece = reading.reader.fill_buf()?;
         let count = piece.len();
         if count == 0 {
-            let is_sound = reading.sum.finish_128() == file.sum;
+            let is_valid = reading.sum.finish_128() == file.sum;
             let wrong = || damaged("its sum is not the one in the manifest");
-            return is_sound.then_some(None).ok_or_else(wrong);
+            return is_valid.then_some(None).ok_or_else(wrong);
         }
         reading.sum.write(piece);
         reading.reader.consume(count);
@@ -80,7 +81,7 @@ pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: imp
     let names = tables
         .lost_names(&file.path)
         .map_or_else(|| file.names.clone(), |lost| vec![lost]);
-    let corrupt = names.into_iter().map(|(first, last)| {
+    let corrupt = names.into_iter().map(|NameRange { first, last }| {
         let file = name.clone();
         Corruption { first, last, file }
     });

@@ -11,7 +11,7 @@ use lsm_tree::{AbstractTree, AnyTree, InternalValue, ValueType};
 use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::tables::error::{guard, unusable};
-use crate::tables::incremental_sync::trickling;
+use crate::tables::incremental_sync::with_incremental_sync;
 use crate::tables::lookup::NEWEST;
 use crate::tables::tree::Tree;
 
@@ -19,7 +19,7 @@ use crate::tables::tree::Tree;
 const MANIFEST_RUNS_MAX: usize = 255;
 /// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these
 /// than of others.
-const VAIN_LOOK_UPS_MAX: usize = 64;
+const WASTED_LOOK_UPS_MAX: usize = 64;
 
 /// A name and what is stored under it.
 pub(super) type Item = io::Result<(Bytes, Option<Bytes>)>;
@@ -32,7 +32,7 @@ pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::
     let _alone = lock(&tree.merging);
     let merged = tree.write(|tree| {
         let before = tree.current_version().id();
-        trickling(&tree.tree_config().path, || compact(tree))?;
+        with_incremental_sync(&tree.tree_config().path, || compact(tree))?;
         let is_merged = tree.current_version().id() != before;
         if is_merged {
             sync_blobs(tree)?;
@@ -53,19 +53,19 @@ pub(super) fn without_needless_tombstones(
     tree: &Tree,
     items: impl Iterator<Item = Item>,
 ) -> impl Iterator<Item = Item> {
-    let (mut in_vain, mut removals) = (0_usize, 0_usize);
+    let (mut wasted, mut removals) = (0_usize, 0_usize);
     items.filter(move |item| {
         let Ok((name, None)) = item else { return true };
         removals += 1;
-        if in_vain == VAIN_LOOK_UPS_MAX && !removals.is_multiple_of(VAIN_LOOK_UPS_MAX) {
+        if wasted == WASTED_LOOK_UPS_MAX && !removals.is_multiple_of(WASTED_LOOK_UPS_MAX) {
             return true;
         }
         let found = guard(|| tree.read().find(0, name, Wait::Always));
         let is_needed = !found.is_ok_and(|found| found.is_none_or(|found| found.is_tombstone()));
-        in_vain = if is_needed {
-            VAIN_LOOK_UPS_MAX.min(in_vain + 1)
+        wasted = if is_needed {
+            WASTED_LOOK_UPS_MAX.min(wasted + 1)
         } else {
-            in_vain.saturating_sub(1)
+            wasted.saturating_sub(1)
         };
         is_needed
     })
@@ -84,7 +84,8 @@ pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Resul
         })
     });
     tree.write(|tree| {
-        if let Some((tables, blobs)) = trickling(&tree.tree_config().path, || tree.flush_to_tables(values))? {
+        if let Some((tables, blobs)) = with_incremental_sync(&tree.tree_config().path, || tree.flush_to_tables(values))?
+        {
             sync_blobs(tree)?;
             tree.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)?;
         }

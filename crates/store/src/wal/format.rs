@@ -53,13 +53,13 @@ impl Position {
 
 /// Where the stored form of a name is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Spot {
+pub(crate) struct Extent {
     pub at: Position,
     /// 0: the name was removed.
     pub bytes: u32,
 }
 
-impl Spot {
+impl Extent {
     pub(crate) fn is_removal(self) -> bool {
         self.bytes == 0
     }
@@ -96,7 +96,7 @@ impl Batch {
     }
 
     /// Adds a name and what is stored under it, and says where that is.
-    pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
+    pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Extent {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
         self.bytes.extend_from_slice(name);
@@ -107,11 +107,11 @@ impl Batch {
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
         head.put_u32_le(bytes);
-        Spot { at, bytes }
+        Extent { at, bytes }
     }
 
     /// Adds that nothing is stored under a name any more.
-    pub(crate) fn remove(&mut self, name: &[u8]) -> Spot {
+    pub(crate) fn remove(&mut self, name: &[u8]) -> Extent {
         self.store(name, |_| ())
     }
 
@@ -133,31 +133,50 @@ impl Batch {
     }
 }
 
-/// The items of the batch at `at`, if a complete one that belongs there is there, and how far the log was durable
-/// before it.
-pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
-    let rest = segment.get(at.offset() as usize..)?;
-    let (sum, bytes, durable) = read_head(rest.first_chunk()?, at, salt)?;
-    let items = rest.get(BATCH_HEAD_BYTES..bytes)?;
-    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, durable))
+/// The header of a stored batch.
+pub(super) struct BatchHead {
+    pub sum: u32,
+    /// The length of the whole batch.
+    pub bytes: usize,
+    /// How far the log was durable before the batch was written.
+    pub durable: Position,
 }
 
-/// A batch's checksum, length and `durable`, if its header belongs at `at`.
-pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<(u32, usize, Position)> {
+/// A stored batch whose checksum is right.
+pub(super) struct StoredBatch<'a> {
+    pub items: &'a [u8],
+    /// How far the log was durable before the batch was written.
+    pub durable: Position,
+}
+
+/// Reads the batch at `at`. `None` unless it is complete and was written for that position.
+pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<StoredBatch<'_>> {
+    let rest = segment.get(at.offset() as usize..)?;
+    let BatchHead { sum, bytes, durable } = read_head(rest.first_chunk()?, at, salt)?;
+    let items = rest.get(BATCH_HEAD_BYTES..bytes)?;
+    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some(StoredBatch { items, durable })
+}
+
+/// Decodes a header. `None` unless it was written for the position `at`.
+pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<BatchHead> {
     let mut head = &head[..];
     let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
-    (head.get_u64_le() == at.0 ^ salt).then(|| (sum, bytes, Position(head.get_u64_le())))
+    (head.get_u64_le() == at.0 ^ salt).then(|| BatchHead {
+        sum,
+        bytes,
+        durable: Position(head.get_u64_le()),
+    })
 }
 
 /// Visits the items that end at `end`. `None` if one is malformed.
-pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
+pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Extent)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
         let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
         let name = items.split_off(..usize::from(name_bytes))?;
         let at = Position(end.0 - items.len() as u64);
         items = items.get(bytes as usize..).filter(|_| kind == kind_of(bytes))?;
-        show(name, Spot { at, bytes });
+        show(name, Extent { at, bytes });
     }
     Some(())
 }

@@ -69,7 +69,7 @@ impl Log {
     /// The oldest segment with this number or a higher one.
     pub(super) fn first_from(&self, number: u32) -> Option<Arc<Segment>> {
         let segments = lock(&self.segments);
-        let stays = |segment: &&Arc<Segment>| !segment.is_going.load(Ordering::Relaxed);
+        let stays = |segment: &&Arc<Segment>| !segment.is_being_released.load(Ordering::Relaxed);
         segments
             .iter()
             .filter(stays)
@@ -86,7 +86,7 @@ impl Log {
     pub(crate) fn newly_damaged(&self) -> Vec<u32> {
         let segments = lock(&self.segments);
         let damaged = segments.iter().filter(|segment| segment.is_damaged());
-        let new = damaged.filter(|segment| !segment.is_damage_told.swap(true, Ordering::Relaxed));
+        let new = damaged.filter(|segment| !segment.is_damage_reported.swap(true, Ordering::Relaxed));
         new.map(|segment| segment.number).collect()
     }
 
@@ -105,13 +105,13 @@ impl Log {
             let segments = lock(&self.segments);
             let oldest = segments.front().filter(is_free)?;
             // Under the lock, so that the scrub either holds the segment already or never gets it.
-            oldest.is_going.store(true, Ordering::Relaxed);
+            oldest.is_being_released.store(true, Ordering::Relaxed);
             Some(oldest.number)
         };
         let mut deleted = Vec::new();
         while let Some(number) = oldest_if_free() {
             // If it fails, no later segment may go before it: a start refuses a log with a gap.
-            let is_kept = self.give_up(number)?;
+            let is_kept = self.retire(number)?;
             let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
             deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file));
         }
@@ -119,7 +119,7 @@ impl Log {
     }
 
     /// True if its file is kept as the spare. May be called again if it fails.
-    fn give_up(&self, number: u32) -> io::Result<bool> {
+    fn retire(&self, number: u32) -> io::Result<bool> {
         // The next segment must say that it is the first now. This takes a handle of its own: the system reports a
         // failed write once per handle, and the writer must get that report.
         let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::base::allocation::allocated_bytes;
-use crate::wal::format::Spot;
+use crate::wal::format::Extent;
 
 /// Names up to this length are kept in place, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
@@ -36,7 +36,7 @@ fn ranked(name: &[u8]) -> (u128, Name) {
 
 #[derive(Debug, Default)]
 pub(crate) struct Memtable {
-    places: BTreeMap<(u128, Name), Spot>,
+    extents: BTreeMap<(u128, Name), Extent>,
     /// A blocked Bloom filter of the names, or empty. Most look-ups are of other names, and it costs them one access to
     /// memory where the tree costs six.
     filter: Vec<u64>,
@@ -49,6 +49,13 @@ pub(crate) struct Memtable {
     halvings: u32,
 }
 
+/// Some of a memtable's names, chosen by their hashes.
+pub(crate) struct Sample {
+    pub names: Vec<Name>,
+    /// How many names of the memtable each of these stands for.
+    pub weight: u64,
+}
+
 impl Memtable {
     /// With a filter for as many names as take this much memory.
     pub(crate) fn filtered(bytes_max: usize) -> Self {
@@ -59,9 +66,9 @@ impl Memtable {
     }
 
     /// Notes what was written last.
-    pub(crate) fn insert(&mut self, name: &[u8], place: Spot) {
-        self.removals += usize::from(place.is_removal());
-        if let Some(before) = self.places.insert(ranked(name), place) {
+    pub(crate) fn insert(&mut self, name: &[u8], extent: Extent) {
+        self.removals += usize::from(extent.is_removal());
+        if let Some(before) = self.extents.insert(ranked(name), extent) {
             self.removals -= usize::from(before.is_removal());
             return;
         }
@@ -95,33 +102,35 @@ impl Memtable {
         XxHash3_64::oneshot(name).trailing_zeros() >= self.halvings
     }
 
-    /// Some of the names, and for how many each stands.
-    pub(crate) fn sample(&self) -> (Vec<Name>, u64) {
-        (self.sample.clone(), 1 << self.halvings)
+    pub(crate) fn sample(&self) -> Sample {
+        Sample {
+            names: self.sample.clone(),
+            weight: 1 << self.halvings,
+        }
     }
 
-    pub(crate) fn get(&self, name: &[u8]) -> Option<Spot> {
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Extent> {
         if self
             .in_filter(name)
             .is_some_and(|(word, bits)| self.filter[word] & bits != bits)
         {
             return None;
         }
-        self.places.get(&ranked(name)).copied()
+        self.extents.get(&ranked(name)).copied()
     }
 
     /// In order, from a name on.
-    pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
-        let places = self.places.range(ranked(name)..);
-        places.map(|((_, name), place)| (name, *place))
+    pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Extent)> + use<'a> {
+        let extents = self.extents.range(ranked(name)..);
+        extents.map(|((_, name), extent)| (name, *extent))
     }
 
     /// The names below `end`, the highest first.
-    pub(crate) fn below<'a>(&'a self, end: Option<&[u8]>) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
-        let places = self
-            .places
+    pub(crate) fn below<'a>(&'a self, end: Option<&[u8]>) -> impl Iterator<Item = (&'a Name, Extent)> + use<'a> {
+        let extents = self
+            .extents
             .range((Unbounded, end.map_or(Unbounded, |end| Excluded(ranked(end)))));
-        places.rev().map(|((_, name), place)| (name, *place))
+        extents.rev().map(|((_, name), extent)| (name, *extent))
     }
 }
 
@@ -144,18 +153,18 @@ mod tests {
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
             let (mut names, mut model) = (Memtable::filtered(40 * ENTRY_BYTES), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
-                let place = Spot { at: Position::first_of(1), bytes: length as u32 };
-                names.insert(name, place);
-                model.insert(name.clone(), place);
+                let extent = Extent { at: Position::first_of(1), bytes: length as u32 };
+                names.insert(name, extent);
+                model.insert(name.clone(), extent);
             }
             prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
-            prop_assert_eq!(names.removals, model.values().filter(|place| place.is_removal()).count());
-            prop_assert!(model.iter().all(|(name, place)| names.get(name) == Some(*place)));
+            prop_assert_eq!(names.removals, model.values().filter(|extent| extent.is_removal()).count());
+            prop_assert!(model.iter().all(|(name, extent)| names.get(name) == Some(*extent)));
             prop_assert_eq!(names.get(&from), model.get(&from).copied());
             let below = names.below(Some(&from)).map(|(name, _)| &name[..]);
             prop_assert!(below.eq(model.keys().rev().filter(|name| **name < from).map(|name| &name[..])));
-            let found: Vec<_> = names.from(&from).map(|(name, place)| (name.to_vec(), place)).collect();
-            let expected: Vec<_> = model.range(from..).map(|(name, place)| (name.clone(), *place)).collect();
+            let found: Vec<_> = names.from(&from).map(|(name, extent)| (name.to_vec(), extent)).collect();
+            let expected: Vec<_> = model.range(from..).map(|(name, extent)| (name.clone(), *extent)).collect();
             prop_assert_eq!(found, expected);
         }
     }

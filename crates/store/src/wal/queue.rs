@@ -101,11 +101,11 @@ impl Queue {
         lock(&self.state).waiting()
     }
 
-    /// Sleeps until commits are due, but no longer than `patience`. Then swaps the next batch into `batch`, whose
+    /// Sleeps until commits are due, but no longer than `timeout`. Then swaps the next batch into `batch`, whose
     /// buffers are used again. False if the queue is closed and empty.
-    pub(crate) fn take(&self, batch: &mut Batch, patience: Duration) -> bool {
+    pub(crate) fn take(&self, batch: &mut Batch, timeout: Duration) -> bool {
         let is_idle = |state: &mut State| !state.is_due && !state.is_closed;
-        let waited = self.arrived.wait_timeout_while(lock(&self.state), patience, is_idle);
+        let waited = self.arrived.wait_timeout_while(lock(&self.state), timeout, is_idle);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if state.is_closed && state.waiting() == 0 {
             return false;

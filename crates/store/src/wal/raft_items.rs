@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use torc_core::base::id::GroupId;
 
-use crate::wal::format::Spot;
+use crate::wal::format::Extent;
 use crate::wal::memtable::Name;
 use crate::wal::segment::Segment;
-use crate::wal::unflushed::Found;
+use crate::wal::unflushed::WalValue;
 
 /// What the names of their parts begin with.
 ///
@@ -24,10 +24,10 @@ pub(crate) const SNAPSHOT: u8 = 1;
 pub(crate) const ENTRY: u8 = 2;
 
 /// The live items of all Raft logs by name, each with its location. An item keeps its segment from being released.
-pub(crate) type RaftItems = BTreeMap<Name, Found>;
+pub(crate) type RaftItems = BTreeMap<Name, WalValue>;
 
 /// True if it is the name of something that a group keeps.
-pub(crate) fn is_of_group(name: &[u8]) -> bool {
+pub(crate) fn is_raft_item(name: &[u8]) -> bool {
     name.starts_with(&PREFIX)
 }
 
@@ -36,20 +36,33 @@ pub(crate) fn name_of(group: GroupId, kind: u8, number: u64) -> Name {
     Name::from_slice(&[&PREFIX[..], &of_what].concat())
 }
 
+/// What the name of an item says.
+pub(crate) struct ItemId {
+    pub group: GroupId,
+    /// [`HEAD`], [`SNAPSHOT`] or [`ENTRY`].
+    pub kind: u8,
+    /// The index of an entry; 0 for the other kinds.
+    pub number: u64,
+}
+
 /// The inverse of [`name_of`].
-pub(crate) fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
+pub(crate) fn parse_name(name: &[u8]) -> Option<ItemId> {
     let (group, rest) = name.strip_prefix(&PREFIX)?.split_first_chunk()?;
     let (kind, number) = rest.split_first()?;
     let number = u64::from_be_bytes(number.try_into().ok()?);
-    Some((GroupId(u64::from_be_bytes(*group)), *kind, number))
+    Some(ItemId {
+        group: GroupId(u64::from_be_bytes(*group)),
+        kind: *kind,
+        number,
+    })
 }
 
 /// Notes items that are durable in this segment, in the order in which they were written.
-pub(crate) fn note_durable(live: &mut RaftItems, items: Vec<(Name, Spot)>, segment: &Arc<Segment>) {
-    for (name, place) in items {
-        match place.is_removal() {
+pub(crate) fn note_durable(live: &mut RaftItems, items: Vec<(Name, Extent)>, segment: &Arc<Segment>) {
+    for (name, extent) in items {
+        match extent.is_removal() {
             true => live.remove(&name),
-            false => live.insert(name, Found::new(segment, place)),
+            false => live.insert(name, WalValue::new(segment, extent)),
         };
     }
 }

@@ -13,17 +13,17 @@ use std::sync::{Arc, Mutex};
 
 use crate::api::error::OpenError;
 use crate::disk::files::open;
-use crate::wal::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, Spot, read_batch, read_items};
+use crate::wal::format::{ALIGNMENT, BATCH_HEAD_BYTES, Extent, Position, Salt, StoredBatch, read_batch, read_items};
 use crate::wal::log::Log;
 use crate::wal::memtable::{Memtable, Name};
-use crate::wal::raft_items::{RaftItems, is_of_group, note_durable};
+use crate::wal::raft_items::{RaftItems, is_raft_item, note_durable};
 use crate::wal::segment::Segment;
-use crate::wal::unflushed::Part;
+use crate::wal::unflushed::IndexedSegment;
 
 pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
-    pub segments: Vec<Part>,
+    pub segments: Vec<IndexedSegment>,
     pub raft_items: RaftItems,
     /// Where the last one ends. The next segment has the next number.
     pub end: Position,
@@ -36,7 +36,7 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
-    let (mut segments, mut raft_items) = (Vec::<Part>::new(), RaftItems::new());
+    let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
     // Where the log ends, and up to where it was on the disk, as far as it is read.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
@@ -76,16 +76,16 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             let written = written.and_then(|()| file.sync_all());
             written.map_err(OpenError::io(&path))?;
         }
-        let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
+        let (segment, memtable) = (Arc::new(Segment::new(number, file)), found.memtable);
         segment.durable_bytes.store(end.offset(), Ordering::Release);
-        note_durable(&mut raft_items, found.of_groups, &segment);
-        segments.push(Part { segment, names });
+        note_durable(&mut raft_items, found.raft_items, &segment);
+        segments.push(IndexedSegment { segment, memtable });
     }
     let log = Log {
         dir: dir.to_owned(),
         salt,
         directory: File::open(dir).map_err(OpenError::io(dir))?,
-        segments: Mutex::new(segments.iter().map(|part| Arc::clone(&part.segment)).collect()),
+        segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
         spare: Mutex::default(),
     };
     Ok(Recovered {
@@ -114,9 +114,9 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
 
 /// What a segment holds up to the first place where no batch is.
 #[derive(Default)]
-struct Found {
-    names: Memtable,
-    of_groups: Vec<(Name, Spot)>,
+struct SegmentContents {
+    memtable: Memtable,
+    raft_items: Vec<(Name, Extent)>,
     /// Where the segment before it ended.
     begin: Position,
     end: Position,
@@ -125,16 +125,16 @@ struct Found {
 }
 
 /// `Err`: the offset of a malformed batch with a correct checksum.
-fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
-    let mut found = Found {
+fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64> {
+    let mut found = SegmentContents {
         end: Position::new(number, 0),
-        ..Found::default()
+        ..SegmentContents::default()
     };
-    while let Some((items, durable)) = read_batch(segment, found.end, salt) {
+    while let Some(StoredBatch { items, durable }) = read_batch(segment, found.end, salt) {
         let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
-        let note = |name: &[u8], place| match is_of_group(name) {
-            true => found.of_groups.push((Name::from_slice(name), place)),
-            false => found.names.insert(name, place),
+        let note = |name: &[u8], extent| match is_raft_item(name) {
+            true => found.raft_items.push((Name::from_slice(name), extent)),
+            false => found.memtable.insert(name, extent),
         };
         read_items(items, end, note).ok_or(found.end.offset())?;
         if found.end.offset() == 0 {
@@ -149,5 +149,5 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
 fn last_mark_behind(segment: &[u8], end: Position, salt: Salt) -> Option<Position> {
     let offsets = (end.offset() as usize..segment.len()).step_by(ALIGNMENT);
     let batches = offsets.filter_map(|offset| read_batch(segment, Position::new(end.segment(), offset), salt));
-    batches.map(|(_, durable)| durable).max()
+    batches.map(|batch| batch.durable).max()
 }

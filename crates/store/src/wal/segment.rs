@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-use crate::disk::errors::is_of_medium;
+use crate::disk::errors::is_media_error;
 use crate::disk::page_cache::{self, Wait};
-use crate::wal::format::Spot;
+use crate::wal::format::Extent;
 
 /// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start
 /// longer.
@@ -23,12 +23,12 @@ pub(crate) struct Segment {
     /// Its tables are on the disk. It goes once nobody holds it or an older one.
     is_flushed: AtomicBool,
     /// Its release has begun: the file may be gone, or be written anew as a later segment.
-    pub(super) is_going: AtomicBool,
+    pub(super) is_being_released: AtomicBool,
     /// Up to here it consists of complete, durable batches.
     pub durable_bytes: AtomicU64,
     /// A scrub or a read has found a fault in it. It is to go soon, and its file is not used again.
     pub(super) is_damaged: AtomicBool,
-    pub(super) is_damage_told: AtomicBool,
+    pub(super) is_damage_reported: AtomicBool,
 }
 
 impl Segment {
@@ -37,10 +37,10 @@ impl Segment {
             number,
             file,
             is_flushed: AtomicBool::new(false),
-            is_going: AtomicBool::new(false),
+            is_being_released: AtomicBool::new(false),
             durable_bytes: AtomicU64::new(0),
             is_damaged: AtomicBool::new(false),
-            is_damage_told: AtomicBool::new(false),
+            is_damage_reported: AtomicBool::new(false),
         }
     }
 
@@ -49,18 +49,18 @@ impl Segment {
     }
 
     /// A stored form; `None` if the name was removed.
-    pub(crate) fn read(&self, place: Spot, wait: Wait) -> io::Result<Option<Bytes>> {
-        let mut stored = vec![0; place.bytes as usize];
-        self.read_into(place, &mut stored, wait)?;
-        Ok((!place.is_removal()).then(|| stored.into()))
+    pub(crate) fn read(&self, extent: Extent, wait: Wait) -> io::Result<Option<Bytes>> {
+        let mut stored = vec![0; extent.bytes as usize];
+        self.read_into(extent, &mut stored, wait)?;
+        Ok((!extent.is_removal()).then(|| stored.into()))
     }
 
     /// The same into a buffer, which is empty afterwards if the name was removed.
-    pub(super) fn read_into(&self, place: Spot, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
-        debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
-        stored.resize(place.bytes as usize, 0);
-        page_cache::read_at(&self.file, stored, place.at.offset(), wait).inspect_err(|error| {
-            self.is_damaged.fetch_or(is_of_medium(error), Ordering::Relaxed);
+    pub(super) fn read_into(&self, extent: Extent, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
+        debug_assert_eq!(extent.at.segment(), self.number, "a place of another segment");
+        stored.resize(extent.bytes as usize, 0);
+        page_cache::read_at(&self.file, stored, extent.at.offset(), wait).inspect_err(|error| {
+            self.is_damaged.fetch_or(is_media_error(error), Ordering::Relaxed);
         })
     }
 

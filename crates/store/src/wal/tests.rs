@@ -10,7 +10,7 @@ use crate::base::testing::{SALT, directory};
 use crate::wal::format::{Batch, Position};
 use crate::wal::recovery::{Recovered, recover};
 use crate::wal::segment::Segment;
-use crate::wal::unflushed::Part;
+use crate::wal::unflushed::IndexedSegment;
 
 /// A segment of batches, each with one name, and where these begin.
 struct Written {
@@ -49,12 +49,12 @@ fn log_of(dir: &Path, count: u32) -> Recovered {
 /// How many names each segment has after a start, if the log is sound.
 fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
     let found = recover(dir, SALT)?;
-    let counts = found.segments.iter().map(|Part { segment, names }| {
+    let counts = found.segments.iter().map(|IndexedSegment { segment, memtable }| {
         let mut expected = 0..;
-        for (name, place) in names.from(&[]) {
+        for (name, extent) in memtable.from(&[]) {
             let number = expected.next().expect("endless");
             let stored = segment
-                .read(place, crate::disk::page_cache::Wait::Always)
+                .read(extent, crate::disk::page_cache::Wait::Always)
                 .expect("readable")
                 .expect("stored");
             assert_eq!((&name[..], &stored[..]), (&[number][..], &[number; 90][..]));
@@ -173,7 +173,7 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
 fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
-    let mut segments: Vec<_> = found.segments.into_iter().map(|part| part.segment).collect();
+    let mut segments: Vec<_> = found.segments.into_iter().map(|indexed| indexed.segment).collect();
     // The system reports a failed write once per handle. A release that used the writer's handle would consume that
     // report, and the writer would acknowledge what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");

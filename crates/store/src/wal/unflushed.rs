@@ -14,34 +14,34 @@ use torc_core::model::storage::{Direction, Range, StoreError};
 
 use crate::base::ranges::is_within;
 use crate::disk::page_cache::Wait;
-use crate::wal::format::Spot;
+use crate::wal::format::Extent;
 use crate::wal::memtable::{Memtable, Name};
 use crate::wal::segment::Segment;
 use crate::wal::window::Window;
 
 /// The names of one segment.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct IndexedSegment {
     pub segment: Arc<Segment>,
-    pub names: Memtable,
+    pub memtable: Memtable,
 }
 
 /// A stored form in the log, or that a name was removed.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub(crate) struct WalValue {
     pub segment: Arc<Segment>,
-    pub place: Spot,
+    pub extent: Extent,
 }
 
-impl Found {
-    pub(crate) fn new(segment: &Arc<Segment>, place: Spot) -> Self {
+impl WalValue {
+    pub(crate) fn new(segment: &Arc<Segment>, extent: Extent) -> Self {
         let segment = Arc::clone(segment);
-        Self { segment, place }
+        Self { segment, extent }
     }
 
     /// Reads it; `None` if the name was removed.
     pub(crate) fn read(&self, wait: Wait) -> Result<Option<Bytes>, StoreError> {
-        let read = self.segment.read(self.place, wait);
+        let read = self.segment.read(self.extent, wait);
         read.map_err(|error| self.unreadable(&error))
     }
 
@@ -49,15 +49,15 @@ impl Found {
     pub(crate) fn read_through<'a>(
         &self,
         window: &'a mut Window,
-        later: impl Iterator<Item = Spot>,
+        later: impl Iterator<Item = Extent>,
     ) -> Result<Option<&'a [u8]>, StoreError> {
-        let read = window.read(&self.segment, self.place, later);
+        let read = window.read(&self.segment, self.extent, later);
         read.map_err(|error| self.unreadable(&error))
     }
 
     fn unreadable(&self, error: &io::Error) -> StoreError {
         if error.kind() != ErrorKind::WouldBlock {
-            tracing::error!(%error, at = ?self.place.at, "the log can't be read");
+            tracing::error!(%error, at = ?self.extent.at, "the log can't be read");
         }
         StoreError::Unreadable
     }
@@ -66,35 +66,35 @@ impl Found {
 #[derive(Default)]
 pub(crate) struct Unflushed {
     /// The oldest first. The last one is being written.
-    pub parts: VecDeque<Arc<Part>>,
+    pub segments: VecDeque<Arc<IndexedSegment>>,
     /// Gets the others. `None` once the store is closed: what is left stays in the log.
-    pub flusher: Option<Sender<Arc<Part>>>,
+    pub flusher: Option<Sender<Arc<IndexedSegment>>>,
 }
 
 impl Unflushed {
     /// The log goes on with this part. The one before it is complete, and waits for its flush.
-    pub(crate) fn begin(&mut self, part: Part) {
-        if let Some((flusher, complete)) = self.flusher.as_ref().zip(self.parts.back()) {
+    pub(crate) fn begin(&mut self, indexed: IndexedSegment) {
+        if let Some((flusher, complete)) = self.flusher.as_ref().zip(self.segments.back()) {
             // A flusher that has ended leaves it in the log.
             let _ = flusher.send(Arc::clone(complete));
         }
-        self.parts.push_back(Arc::new(part));
+        self.segments.push_back(Arc::new(indexed));
     }
 
     /// The names of the segment that is being written.
     pub(crate) fn newest(&mut self) -> &mut Memtable {
-        let part = self.parts.back_mut().and_then(Arc::get_mut);
-        &mut part.expect("the flusher gets only complete parts").names
+        let indexed = self.segments.back_mut().and_then(Arc::get_mut);
+        &mut indexed.expect("the flusher gets only complete parts").memtable
     }
 
     pub(crate) fn newest_number(&self) -> u32 {
-        self.parts.back().map_or(0, |part| part.segment.number)
+        self.segments.back().map_or(0, |indexed| indexed.segment.number)
     }
 
     /// What the log holds of a name; `None`: the tables say.
-    pub(crate) fn find(&self, name: &[u8]) -> Option<Found> {
-        let mut newest_first = self.parts.iter().rev();
-        newest_first.find_map(|part| Some(Found::new(&part.segment, part.names.get(name)?)))
+    pub(crate) fn find(&self, name: &[u8]) -> Option<WalValue> {
+        let mut newest_first = self.segments.iter().rev();
+        newest_first.find_map(|indexed| Some(WalValue::new(&indexed.segment, indexed.memtable.get(name)?)))
     }
 
     /// The names of a range, each once.
@@ -102,28 +102,28 @@ impl Unflushed {
         &'a self,
         range: &'a Range,
         direction: Direction,
-    ) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
-        let of_part = |Part { segment, names }: &'a Part| {
+    ) -> impl Iterator<Item = (&'a Name, WalValue)> + use<'a> {
+        let of_segment = |IndexedSegment { segment, memtable }: &'a IndexedSegment| {
             let names = match direction {
-                Direction::Forwards => Either::Left(names.from(&range.start)),
-                Direction::Backwards => Either::Right(names.below(range.end.as_deref())),
+                Direction::Forwards => Either::Left(memtable.from(&range.start)),
+                Direction::Backwards => Either::Right(memtable.below(range.end.as_deref())),
             };
             let names = names.take_while(|(name, _)| is_within(name, range));
-            names.map(|(name, at)| (name, Found::new(segment, at)))
+            names.map(|(name, at)| (name, WalValue::new(segment, at)))
         };
-        let all = self.parts.iter().map(|part| of_part(part));
+        let all = self.segments.iter().map(|indexed| of_segment(indexed));
         // Of equal names the newest comes first, and stays.
-        let merged = all.kmerge_by(move |a: &(&Name, Found), b: &(&Name, Found)| {
+        let merged = all.kmerge_by(move |(a, in_a): &(&Name, WalValue), (b, in_b): &(&Name, WalValue)| {
             direction
-                .order(a.0, b.0)
-                .then_with(|| b.1.place.at.cmp(&a.1.place.at))
+                .order(a, b)
+                .then_with(|| in_b.extent.at.cmp(&in_a.extent.at))
                 .is_lt()
         });
-        merged.dedup_by(|a, b| a.0 == b.0)
+        merged.dedup_by(|(a, _), (b, _)| a == b)
     }
 
     /// What the names take in memory, about.
     pub(crate) fn bytes(&self) -> usize {
-        self.parts.iter().map(|part| part.names.bytes).sum()
+        self.segments.iter().map(|indexed| indexed.memtable.bytes).sum()
     }
 }

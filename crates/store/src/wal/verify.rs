@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use crc_fast::{CrcAlgorithm, Digest};
 
 use crate::disk::direct_io::DiskReader;
-use crate::disk::errors::is_of_medium;
-use crate::wal::format::{BATCH_HEAD_BYTES, Position, Salt, read_head};
+use crate::disk::errors::is_media_error;
+use crate::wal::format::{BATCH_HEAD_BYTES, BatchHead, Position, Salt, read_head};
 use crate::wal::log::Log;
 use crate::wal::segment::Segment;
 
@@ -41,7 +41,7 @@ impl Log {
         // The first mark of a segment may just have been written anew.
         let reached = match check().or_else(|_| check()) {
             Ok(reached) => Some(reached),
-            Err(error) if is_of_medium(&error) => None,
+            Err(error) if is_media_error(&error) => None,
             Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => None,
             Err(error) => return Err(error),
         };
@@ -62,7 +62,7 @@ impl Log {
 fn verify_batch(reader: &mut DiskReader, segment: u32, salt: Salt) -> io::Result<()> {
     let (at, mut head) = (Position::new(segment, reader.offset as usize), [0; BATCH_HEAD_BYTES]);
     reader.read_exact(&mut head)?;
-    let (sum, bytes, _) = read_head(&head, at, salt).ok_or(ErrorKind::InvalidData)?;
+    let BatchHead { sum, bytes, .. } = read_head(&head, at, salt).ok_or(ErrorKind::InvalidData)?;
     let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
     digest.update(&head[4..]);
     let mut items = reader.take(bytes.saturating_sub(BATCH_HEAD_BYTES) as u64);

@@ -4,7 +4,7 @@
 use std::io;
 
 use crate::disk::page_cache::Wait;
-use crate::wal::format::{Position, Spot};
+use crate::wal::format::{Extent, Position};
 use crate::wal::segment::Segment;
 
 /// One read passes over at most so many bytes between two stored forms.
@@ -27,23 +27,27 @@ impl Window {
     pub(crate) fn read(
         &mut self,
         segment: &Segment,
-        place: Spot,
-        later: impl Iterator<Item = Spot>,
+        extent: Extent,
+        later: impl Iterator<Item = Extent>,
     ) -> io::Result<Option<&[u8]>> {
-        if place.is_removal() {
+        if extent.is_removal() {
             return Ok(None);
         }
-        if place.at < self.at || end_of(place) > self.at.plus(self.bytes.len()) {
-            let span = if self.has_failed { place } else { span_of(place, later) };
-            if span == place || self.fill(segment, span).is_err() {
-                self.fill(segment, place)?;
+        if extent.at < self.at || end_of(extent) > self.at.plus(self.bytes.len()) {
+            let span = if self.has_failed {
+                extent
+            } else {
+                span_of(extent, later)
+            };
+            if span == extent || self.fill(segment, span).is_err() {
+                self.fill(segment, extent)?;
             }
         }
-        let start = (place.at.offset() - self.at.offset()) as usize;
-        Ok(Some(&self.bytes[start..start + place.bytes as usize]))
+        let start = (extent.at.offset() - self.at.offset()) as usize;
+        Ok(Some(&self.bytes[start..start + extent.bytes as usize]))
     }
 
-    fn fill(&mut self, segment: &Segment, span: Spot) -> io::Result<()> {
+    fn fill(&mut self, segment: &Segment, span: Extent) -> io::Result<()> {
         self.at = span.at;
         let read = segment.read_into(span, &mut self.bytes, Wait::Always);
         self.has_failed |= read.is_err();
@@ -51,21 +55,21 @@ impl Window {
     }
 }
 
-fn end_of(place: Spot) -> Position {
-    place.at.plus(place.bytes as usize)
+fn end_of(extent: Extent) -> Position {
+    extent.at.plus(extent.bytes as usize)
 }
 
 /// From a place to the last of the later ones that follow it closely.
-fn span_of(place: Spot, later: impl Iterator<Item = Spot>) -> Spot {
-    let (limit, mut end) = (place.at.plus(SPAN_BYTES_MAX as usize), end_of(place));
+fn span_of(extent: Extent, later: impl Iterator<Item = Extent>) -> Extent {
+    let (limit, mut end) = (extent.at.plus(SPAN_BYTES_MAX as usize), end_of(extent));
     for next in later.filter(|next| !next.is_removal()) {
         if next.at < end || next.at > end.plus(GAP_BYTES_MAX as usize) || end_of(next) > limit {
             break;
         }
         end = end_of(next);
     }
-    let bytes = (end.offset() - place.at.offset()) as u32;
-    Spot { at: place.at, bytes }
+    let bytes = (end.offset() - extent.at.offset()) as u32;
+    Extent { at: extent.at, bytes }
 }
 
 #[cfg(test)]
@@ -74,19 +78,22 @@ mod tests {
 
     use super::*;
 
-    fn spot(segment: u32, offset: usize, bytes: u32) -> Spot {
+    fn extent_at(segment: u32, offset: usize, bytes: u32) -> Extent {
         let at = Position::new(segment, offset);
-        Spot { at, bytes }
+        Extent { at, bytes }
     }
 
     #[test]
     fn a_read_takes_along_only_what_follows_closely_in_its_segment() {
-        let span = |later: &[Spot]| span_of(spot(1, 100, 50), later.iter().copied()).bytes;
-        assert_eq!(span(&[spot(1, 200, 50), spot(1, 9, 0), spot(1, 8_000, 50)]), 7_950);
-        assert_eq!(span(&[spot(1, 20, 50), spot(1, 200, 50)]), 50, "backwards");
-        assert_eq!(span(&[spot(1, 9_000, 50)]), 50, "far away");
-        assert_eq!(span(&[spot(2, 200, 50)]), 50, "in another segment");
-        assert_eq!(span(&[spot(1, 200, 70_000)]), 50, "too long");
+        let span = |later: &[Extent]| span_of(extent_at(1, 100, 50), later.iter().copied()).bytes;
+        assert_eq!(
+            span(&[extent_at(1, 200, 50), extent_at(1, 9, 0), extent_at(1, 8_000, 50)]),
+            7_950
+        );
+        assert_eq!(span(&[extent_at(1, 20, 50), extent_at(1, 200, 50)]), 50, "backwards");
+        assert_eq!(span(&[extent_at(1, 9_000, 50)]), 50, "far away");
+        assert_eq!(span(&[extent_at(2, 200, 50)]), 50, "in another segment");
+        assert_eq!(span(&[extent_at(1, 200, 70_000)]), 50, "too long");
     }
 
     #[test]
@@ -94,9 +101,9 @@ mod tests {
         let file = tempfile::tempfile()?;
         file.write_all_at(b"first second", 0)?;
         let (segment, mut window) = (Segment::new(1, file), Window::default());
-        let places = [spot(1, 0, 5), spot(1, 6, 6), spot(1, 13, 5)];
+        let extents = [extent_at(1, 0, 5), extent_at(1, 6, 6), extent_at(1, 13, 5)];
         let mut read = |at: usize| {
-            let read = window.read(&segment, places[at], places[at + 1..].iter().copied());
+            let read = window.read(&segment, extents[at], extents[at + 1..].iter().copied());
             read.map(|stored| stored.map(<[u8]>::to_vec)).ok()
         };
         assert_eq!(read(0), Some(Some(b"first".to_vec())));

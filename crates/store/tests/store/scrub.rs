@@ -158,8 +158,8 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
     assert_eq!(tested.ask(scan), StoreReply::Failed(StoreError::Damaged), "no holes");
     let found = scrub(&mut tested, 1 << 20).expect("goes on");
     tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
-    let sound = scrub(&mut tested, 1 << 20).expect("readable");
-    assert_eq!((sound.damaged.len(), sound.corrupt.len()), (0, 0));
+    let intact = scrub(&mut tested, 1 << 20).expect("readable");
+    assert_eq!((intact.damaged.len(), intact.corrupt.len()), (0, 0));
     tested.run(damaged.iter().map(|&number| put(key(number), record(&value(number)))));
     tested.stop().open().holds(0..COUNT, value);
 }

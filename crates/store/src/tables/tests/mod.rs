@@ -23,10 +23,10 @@ use tempfile::TempDir;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::base::testing::directory;
-use crate::disk::errors::is_of_medium;
+use crate::disk::errors::is_media_error;
 use crate::disk::page_cache::Wait;
-use crate::disk::read_errors::LASTING;
-use crate::tables::error::{guard, is_guarded, of_read};
+use crate::disk::read_errors::PERSISTENT_AFTER;
+use crate::tables::error::{guard, is_guarded, to_store_error};
 use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
 use crate::tables::writes::{Item, merge};
@@ -283,7 +283,7 @@ fn no_merge_saves_what_is_to_be_given_up() {
     flush(&tables, "b 2, c, y 2");
     std::thread::scope(|scope| {
         // There is space to save one record.
-        let given_up = scope.spawn(|| tables.give_up(&"b".into(), &"y".into(), 2));
+        let given_up = scope.spawn(|| tables.drop_damaged_range(&"b".into(), &"y".into(), 2));
         while !given_up.is_finished() && !merge(&tables.records, PullDown(5, 6)).expect("merged") {}
         given_up.join().expect("no panic").expect("given up");
     });
@@ -384,9 +384,9 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
     assert_eq!(manifests.len(), 2, "{manifests:?}");
     let mut harmless = 0;
     for manifest in manifests {
-        let sound = std::fs::read(&manifest).expect("readable");
-        for at in 0..sound.len() {
-            let mut damaged = sound.clone();
+        let intact = std::fs::read(&manifest).expect("readable");
+        for at in 0..intact.len() {
+            let mut damaged = intact.clone();
             damaged[at] ^= 1 << (at % 8);
             std::fs::write(&manifest, damaged).expect("writable");
             match Tables::open(dir.path(), CACHE_BYTES) {
@@ -397,7 +397,7 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
                 Err(error) => assert!(error.is_damage(), "{error}"),
             }
         }
-        std::fs::write(&manifest, sound).expect("writable");
+        std::fs::write(&manifest, intact).expect("writable");
     }
     assert!(harmless < 2, "{harmless}");
     assert_eq!(all(&Tables::open(dir.path(), CACHE_BYTES).expect("sound")), expected);
@@ -438,12 +438,12 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
             "scan" => assert!(records(&tables).contains(&Err(StoreError::Unreadable))),
             "merge" if folder == "tables" => {
                 let error = merge(&tables.records, PullDown(0, 6)).expect_err("unreadable");
-                assert!(is_of_medium(&error) && corrupt().is_empty(), "{error}");
+                assert!(is_media_error(&error) && corrupt().is_empty(), "{error}");
             }
             _ => assert_eq!(corrupt(), []),
         }
         let (control, now) = (tables.records.control_file(), Instant::now());
-        let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * LASTING));
+        let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * PERSISTENT_AFTER));
         assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
         assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Damaged));
         corrupt()
@@ -472,7 +472,7 @@ fn only_what_is_proven_is_damage() {
         (Error::Io(ErrorKind::Other.into()), false),
         (Error::Unrecoverable, false),
     ] {
-        let found = guard(|| Err::<(), _>(error)).map_err(of_read);
+        let found = guard(|| Err::<(), _>(error)).map_err(to_store_error);
         assert_eq!(found == Err(StoreError::Damaged), is_damage);
     }
 }

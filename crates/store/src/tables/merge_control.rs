@@ -13,7 +13,7 @@ use crate::base::priority::rest_if_due;
 
 /// Clones share their state.
 #[derive(Clone, Default)]
-pub(super) struct Brake {
+pub(super) struct MergeControl {
     /// A merge that is under way fails.
     pub must_stop: Arc<AtomicBool>,
     /// The store is being closed: all merges fail from now on.
@@ -28,19 +28,19 @@ pub(super) struct Brake {
     pub must_hurry: Arc<AtomicBool>,
 }
 
-impl Brake {
+impl MergeControl {
     pub(crate) fn may_rest(&self) -> bool {
         self.are_rests_allowed.load(Relaxed) && !self.must_hurry.load(Relaxed)
     }
 
     /// True if the merge that is under way is to end.
-    pub(crate) fn is_on(&self) -> bool {
+    pub(crate) fn must_end(&self) -> bool {
         let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
         gives_way || self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed)
     }
 }
 
-impl Factory for Brake {
+impl Factory for MergeControl {
     fn name(&self) -> &'static str {
         "brake"
     }
@@ -50,10 +50,10 @@ impl Factory for Brake {
     }
 }
 
-impl CompactionFilter for Brake {
+impl CompactionFilter for MergeControl {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
         rest_if_due(|| self.may_rest());
-        if self.is_on() {
+        if self.must_end() {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }
         Ok(Verdict::Keep)
