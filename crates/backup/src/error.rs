@@ -21,7 +21,7 @@ pub enum Error {
         "the change feed no longer reaches back to the backup: it is kept for `feed_seconds`, and neither on a full \
          disk nor over a rescue"
     )]
-    Lapsed,
+    FeedExpired,
     /// What was asked for can't be done. It says what to do instead.
     #[error("{0}")]
     Refused(String),

@@ -6,10 +6,10 @@ use std::time::Duration;
 use torc_core::access::Secret;
 
 use crate::archive::access::Archive;
-use crate::archive::listing::Listing;
+use crate::archive::listing::{ListedFile, Listing};
 use crate::archive::retention::expired;
 use crate::error::Error;
-use crate::format::sealing::Keys;
+use crate::format::sealing::{Keys, Unsealed};
 use crate::targets::settings::Target;
 use crate::task::worker::Worker;
 
@@ -27,7 +27,7 @@ fn an_encrypted_file_opens_with_any_line_of_the_key_file_and_under_its_own_name_
         sealed,
         keys(&["old"]).seal("a", b"the content, the content, the content")
     );
-    let (content, is_encrypted) = keys(&["new", "old"]).open("a", &sealed).unwrap();
+    let Unsealed { content, is_encrypted } = keys(&["new", "old"]).open("a", &sealed).unwrap();
     assert_eq!((&content[..11], is_encrypted), (&b"the content"[..], true));
     assert!(matches!(keys(&["old"]).open("b", &sealed), Err(Error::Damaged { .. })));
     for others in [keys(&["new"]), keys(&[])] {
@@ -73,7 +73,13 @@ fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Ve
             .take(2 + usize::from(*is_verified));
         for (cluster, ending) in endings.flat_map(|ending| [("c", ending), ("other", ending)]) {
             let path = format!("{cluster}/T-{number}/T-{number}{ending}");
-            listing.0.insert(path, (1, day * DAY_MS));
+            listing.files.insert(
+                path,
+                ListedFile {
+                    bytes: 1,
+                    modified_ms: day * DAY_MS,
+                },
+            );
         }
     }
     let files = expired(&listing, "c", keep_days * DAY_MS, today * DAY_MS);

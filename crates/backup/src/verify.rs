@@ -7,10 +7,10 @@ use torc_txn::feed::Record;
 use torc_txn::names::is_data;
 
 use crate::error::{Error, Result};
-use crate::format::manifest::{Content, File, Manifest, sum};
+use crate::format::manifest::{Content, Manifest, SavedFile, sum};
 use crate::format::records::decode;
 use crate::format::sealing::random;
-use crate::task::record_files::Reader;
+use crate::task::record_files::RecordReader;
 use crate::task::worker::Worker;
 
 /// A new backup reads about so much of the earlier files that it needs, which are all of them if they are small.
@@ -25,7 +25,7 @@ type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
 /// # Errors
 /// The first flaw, with the name of its file.
 pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Result<()> {
-    let is_wanted = |file: &&File| !only_own || file.is_of(manifest.id());
+    let is_wanted = |file: &&SavedFile| !only_own || file.is_of(manifest.id());
     let expected = sum(manifest.files().filter(is_wanted).map(|file| file.records));
     worker.progress().records_expected = Some(expected);
     if manifest.users.is_some() {
@@ -34,27 +34,27 @@ pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Res
     for saved in &manifest.buckets {
         let unknown = || Error::damaged(&manifest.path, "has settings that this release can't read");
         let (bucket, _) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
-        for (files, is_sound) in lists(&saved.content) {
+        for (files, is_valid) in lists(&saved.content) {
             let files = Vec::from_iter(files.iter().filter(is_wanted).cloned());
             check(
-                Reader::new(worker, manifest.folder(), &files),
+                RecordReader::new(worker, manifest.folder(), &files),
                 &bucket,
-                is_sound,
+                is_valid,
                 worker,
             )
             .await?;
         }
     }
     let earlier = sample(manifest.files().filter(|file| !is_wanted(file)).collect());
-    let mut reader = Reader::new(worker, manifest.folder(), &earlier);
+    let mut reader = RecordReader::new(worker, manifest.folder(), &earlier);
     while reader.next().await?.is_some() {}
     Ok(())
 }
 
-async fn check(mut reader: Reader<'_>, bucket: &Bucket, is_sound: Check, worker: &Worker) -> Result<()> {
+async fn check(mut reader: RecordReader<'_>, bucket: &Bucket, is_valid: Check, worker: &Worker) -> Result<()> {
     let (mut records, mut bytes) = (0, 0);
     while let Some((name, value)) = reader.next().await? {
-        if !is_sound(bucket, &name, value.as_ref()) {
+        if !is_valid(bucket, &name, value.as_ref()) {
             return Err(reader.unreadable());
         }
         let value = value.unwrap_or_default();
@@ -79,11 +79,11 @@ async fn check(mut reader: Reader<'_>, bucket: &Bucket, is_sound: Check, worker:
 }
 
 /// Files in a row, from a random one on.
-fn sample(mut files: Vec<&File>) -> Vec<File> {
+fn sample(mut files: Vec<&SavedFile>) -> Vec<SavedFile> {
     let start = usize::from_le_bytes(random()) % files.len().max(1);
     files.rotate_left(start);
     let mut bytes = 0;
-    let has_room = |file: &&File| {
+    let has_room = |file: &&SavedFile| {
         let before = bytes;
         bytes = sum([before, file.bytes]);
         before < SAMPLE_BYTES
@@ -91,7 +91,7 @@ fn sample(mut files: Vec<&File>) -> Vec<File> {
     files.into_iter().take_while(has_room).cloned().collect()
 }
 
-fn lists(content: &Content) -> Vec<(&Vec<File>, Check)> {
+fn lists(content: &Content) -> Vec<(&Vec<SavedFile>, Check)> {
     let record: Check = |bucket, name, value| value.is_none_or(|value| decode(bucket, name, value).is_some());
     let hash: Check = |_, _, value| value.is_some();
     let page: Check = |_, name, value| is_data(name) && value.is_some();

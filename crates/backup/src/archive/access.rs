@@ -8,31 +8,31 @@ use tokio::task::spawn_blocking;
 
 use crate::archive::listing::Listing;
 use crate::error::{Error, Result};
-use crate::format::manifest::{File, Manifest};
-use crate::format::sealing::{FILE_BYTES_MAX, Keys, hex, random, sha256};
-use crate::targets::client::Store;
-use crate::targets::request::Failure;
+use crate::format::manifest::{Manifest, SavedFile};
+use crate::format::sealing::{FILE_BYTES_MAX, Keys, Unsealed, hex, random, sha256};
+use crate::targets::client::TargetClient;
+use crate::targets::request::RequestError;
 use crate::targets::settings::Target;
 
 #[derive(Clone)]
 pub struct Archive {
-    pub(crate) store: Store,
+    pub(crate) client: TargetClient,
     pub(crate) name: Arc<str>,
     pub(crate) keys: Arc<Keys>,
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Archive {
-    /// It waits for the target, and tasks wait for a bucket, for up to `patience`.
+    /// It waits for the target, and tasks wait for a bucket, for up to `timeout`.
     ///
     /// # Errors
     /// The folder is not there, or the settings for S3 can't be used. No connection is made yet.
-    pub fn open(target: &Target, keys: Keys, patience: Duration) -> Result<Self> {
+    pub fn open(target: &Target, keys: Keys, timeout: Duration) -> Result<Self> {
         Ok(Self {
-            store: Store::open(target, patience)?,
+            client: TargetClient::open(target, timeout)?,
             name: target.name().into(),
             keys: Arc::new(keys),
-            patience,
+            timeout,
         })
     }
 
@@ -43,15 +43,15 @@ impl Archive {
     pub async fn list(&self) -> Result<Listing> {
         let failed = |why| self.failed("list", "its files", &why);
         let mut listing = Listing::default();
-        for cluster in self.store.clusters().await.map_err(failed)? {
-            match self.store.files_of(&cluster).await {
+        for cluster in self.client.clusters().await.map_err(failed)? {
+            match self.client.files_of(&cluster).await {
                 Ok(entries) => listing.add(entries),
-                Err(Failure::Denied(why)) => drop(listing.1.insert(cluster, why)),
+                Err(RequestError::Denied(why)) => drop(listing.unreadable.insert(cluster, why)),
                 Err(why) => return Err(failed(why)),
             }
         }
         if let Some((folder, why)) = listing.unreadable().next().filter(|_| listing.backups().is_empty()) {
-            return Err(self.failed("list", folder, &Failure::Denied(why.into())));
+            return Err(self.failed("list", folder, &RequestError::Denied(why.into())));
         }
         Ok(listing)
     }
@@ -59,7 +59,7 @@ impl Archive {
     /// The files in the folder of one cluster.
     pub(crate) async fn list_cluster(&self, cluster: &str) -> Result<Listing> {
         let mut listing = Listing::default();
-        let entries = self.store.files_of(cluster).await;
+        let entries = self.client.files_of(cluster).await;
         listing.add(entries.map_err(|why| self.failed("list", "its files", &why))?);
         Ok(listing)
     }
@@ -73,9 +73,9 @@ impl Archive {
         if let Some(path) = known.filter(|path| path.ends_with(&format!("/{id}.manifest"))) {
             // A manifest may have megabytes, and the mark beside it is empty.
             let mark = path.replace(".manifest", ".verified");
-            return match self.store.get(&mark).await {
-                Ok(_) | Err(Failure::Archived) => Ok(Some(path.into())),
-                Err(Failure::Missing) => Ok(None),
+            return match self.client.get(&mark).await {
+                Ok(_) | Err(RequestError::Archived) => Ok(Some(path.into())),
+                Err(RequestError::Missing) => Ok(None),
                 Err(why) => Err(self.failed("read", &mark, &why)),
             };
         }
@@ -89,12 +89,12 @@ impl Archive {
     /// # Errors
     /// Why it can't be read.
     pub async fn manifest(&self, path: &str, takes_plain: bool) -> Result<Manifest> {
-        let (json, is_encrypted) = self.keys.open(path, &self.get(path).await?)?;
+        let Unsealed { content, is_encrypted } = self.keys.open(path, &self.get(path).await?)?;
         if !is_encrypted && !takes_plain && self.keys.id().is_some() {
             let advice = "though `backup.key_file` is set; if you trust the target, add --unencrypted";
             return Err(Error::Refused(format!("the file {path} is not encrypted, {advice}")));
         }
-        let manifest = Manifest::decode(path, &json)?;
+        let manifest = Manifest::decode(path, &content)?;
         match manifest.key.is_some() == is_encrypted {
             true => Ok(manifest),
             false => Err(Error::damaged(path, "was decrypted, or claims a key that it lacks")),
@@ -107,18 +107,24 @@ impl Archive {
     }
 
     /// Stores a new file of the backup with this ID.
-    pub(crate) async fn put_file(self, folder: String, id: String, content: Vec<u8>, records: u64) -> Result<File> {
+    pub(crate) async fn put_file(
+        self,
+        folder: String,
+        id: String,
+        content: Vec<u8>,
+        records: u64,
+    ) -> Result<SavedFile> {
         let name = format!("{id}-{}.data", hex(&random::<8>()));
         let (path, unpacked_bytes) = (format!("{folder}/{name}"), content.len() as u64);
         let (keys, sealed_path) = (Arc::clone(&self.keys), path.clone());
-        let (sha256, sealed) = aside(move || {
+        let (sha256, sealed) = run_blocking(move || {
             let sealed = keys.seal(&sealed_path, &content);
             (sha256(&sealed), sealed)
         })
         .await;
         let bytes = sealed.len() as u64;
         self.put(&path, sealed).await?;
-        Ok(File {
+        Ok(SavedFile {
             name,
             bytes,
             sha256,
@@ -128,17 +134,17 @@ impl Archive {
     }
 
     /// The content of a file, if it is the one that the manifest means.
-    pub(crate) async fn file(self, folder: String, file: File) -> Result<Bytes> {
+    pub(crate) async fn file(self, folder: String, file: SavedFile) -> Result<Bytes> {
         let path = format!("{folder}/{}", file.name);
         let sealed = self.get(&path).await?;
-        aside(move || {
+        run_blocking(move || {
             if sealed.len() as u64 != file.bytes {
                 let flaw = format!("has {} bytes, and should have {}", sealed.len(), file.bytes);
                 Err(Error::damaged(&path, flaw))
             } else if sha256(&sealed) != file.sha256 {
                 Err(Error::damaged(&path, "was changed: its SHA-256 is not the manifest's"))
             } else {
-                Ok(self.keys.open(&path, &sealed)?.0)
+                Ok(self.keys.open(&path, &sealed)?.content)
             }
         })
         .await
@@ -146,38 +152,40 @@ impl Archive {
 
     /// Files can be written only into a folder that this has made.
     pub(crate) async fn make_folder(&self, path: &str) -> Result<()> {
-        let made = self.store.make_folder(path).await;
+        let made = self.client.make_folder(path).await;
         made.map_err(|why| self.failed("write", path, &why))
     }
 
     pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
-        let written = self.store.put(path, bytes).await;
+        let written = self.client.put(path, bytes).await;
         written.map_err(|why| self.failed("write", path, &why))
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Result<()> {
-        let deleted = self.store.delete(path).await;
+        let deleted = self.client.delete(path).await;
         deleted.map_err(|why| self.failed("delete", path, &why))
     }
 
     async fn get(&self, path: &str) -> Result<Bytes> {
-        self.store.get(path).await.map_err(|why| match why {
-            Failure::Missing => Error::damaged(path, "is missing; if the target is a folder, all nodes must share it"),
-            Failure::Archived => Error::damaged(
+        self.client.get(path).await.map_err(|why| match why {
+            RequestError::Missing => {
+                Error::damaged(path, "is missing; if the target is a folder, all nodes must share it")
+            }
+            RequestError::Archived => Error::damaged(
                 path,
                 "is archived, as in Glacier (InvalidObjectState); have S3 restore the files of its folder first",
             ),
-            Failure::TooLarge => Error::damaged(path, format!("has more than {} MiB", FILE_BYTES_MAX >> 20)),
-            Failure::Denied(_) | Failure::Other(_) => self.failed("read", path, &why),
+            RequestError::TooLarge => Error::damaged(path, format!("has more than {} MiB", FILE_BYTES_MAX >> 20)),
+            RequestError::Denied(_) | RequestError::Other(_) => self.failed("read", path, &why),
         })
     }
 
-    pub(crate) fn failed(&self, verb: &str, what: &str, why: &Failure) -> Error {
+    pub(crate) fn failed(&self, verb: &str, what: &str, why: &RequestError) -> Error {
         Error::Target(format!("can't {verb} {what} at {}: {why}", self.name))
     }
 }
 
 /// Compression and hashes take a processor for tens of milliseconds, in which the task can go on.
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     spawn_blocking(work).await.expect("it does not panic")
 }

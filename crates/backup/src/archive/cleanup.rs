@@ -13,7 +13,7 @@ use crate::archive::listing::Listing;
 use crate::archive::retention;
 use crate::error::{Error, Result};
 use crate::format::names::{self, number_in};
-use crate::targets::request::Failure;
+use crate::targets::request::RequestError;
 
 const DELETES_AT_ONCE: usize = 16;
 /// A folder that can't be deleted holds up no other, unless it took this long to fail: then the target is down.
@@ -40,9 +40,9 @@ impl Archive {
     /// [`Error::Target`].
     pub async fn undeleted(&self, cluster: &str) -> Result<Option<String>> {
         let path = note_of(cluster);
-        let note = match self.store.get(&path).await {
+        let note = match self.client.get(&path).await {
             Ok(note) => note,
-            Err(Failure::Missing) => return Ok(None),
+            Err(RequestError::Missing) => return Ok(None),
             Err(why) => return Err(self.failed("read", &path, &why)),
         };
         // Whoever can write to the target may have written it.
@@ -57,7 +57,7 @@ impl Archive {
         if let Err(error) = discard.await {
             self.note(cluster, &error).await;
         }
-        self.store.remove_empty_folders(cluster, number).await;
+        self.client.remove_empty_folders(cluster, number).await;
     }
 
     /// Deletes all that is unneeded once the backup with this ID is verified. `keep_ms` of 0 keeps every backup.
@@ -76,13 +76,13 @@ impl Archive {
             Ok(()) => self.clear_note(cluster).await,
             Err(error) => self.note(cluster, &error).await,
         }
-        self.store.remove_empty_folders(cluster, number_in(id)).await;
+        self.client.remove_empty_folders(cluster, number_in(id)).await;
     }
 
     /// The files of backups below this number that no manifest names. Those of later numbers may still be running.
     async fn unfinished<'a>(&self, listing: &'a Listing, below_number: u64) -> Result<BTreeSet<&'a str>> {
         let mut by_backup = BTreeMap::<(&str, &str), Vec<&str>>::new();
-        for path in listing.0.keys() {
+        for path in listing.files.keys() {
             if let Some(id) = names::backup_of(path).filter(|id| number_in(id) < below_number) {
                 by_backup.entry((names::parent(path), id)).or_default().push(path);
             }
@@ -101,9 +101,9 @@ impl Archive {
     async fn is_needed(&self, listing: &Listing, folder: &str, id: &str) -> Result<bool> {
         // A listing may lag behind, as on NFS.
         let own = format!("{folder}/{id}.manifest");
-        match self.store.peek(&own).await {
-            Err(Failure::Missing) => {}
-            Err(why @ Failure::Other(_)) => return Err(self.failed("read", &own, &why)),
+        match self.client.peek(&own).await {
+            Err(RequestError::Missing) => {}
+            Err(why @ RequestError::Other(_)) => return Err(self.failed("read", &own, &why)),
             Ok(()) | Err(_) => return Ok(true),
         }
         // Its manifest may have been lost, and the backups that build on it restore without that.

@@ -7,20 +7,27 @@ use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
 use crate::format::names::{folder_of, number_in};
-use crate::targets::request::Entries;
+use crate::targets::request::{Entries, Entry};
 
 /// The files of backups at a target.
 #[derive(Clone, Debug, Default)]
-pub struct Listing(
-    /// The size of each file, and its date at the target in milliseconds since 1970.
-    pub(crate) BTreeMap<String, (u64, u64)>,
+pub struct Listing {
+    /// The files by their paths.
+    pub(crate) files: BTreeMap<String, ListedFile>,
     /// The folders that this node may not list, each with the reason.
-    pub(super) BTreeMap<String, String>,
-);
+    pub(super) unreadable: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ListedFile {
+    pub bytes: u64,
+    /// By the target's clock, in milliseconds since 1970.
+    pub modified_ms: u64,
+}
 
 /// A backup whose manifest is listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct ListedBackup {
     pub path: String,
     /// The id of its cluster.
     pub cluster: String,
@@ -30,30 +37,36 @@ pub struct Found {
 
 impl Listing {
     pub(super) fn add(&mut self, entries: Entries) {
-        let files = entries.files.into_iter();
-        (self.0).extend(files.map(|file| (file.path, (file.bytes, file.modified_ms))));
-        self.1.extend(entries.unreadable);
+        for Entry {
+            path,
+            bytes,
+            modified_ms,
+        } in entries.files
+        {
+            self.files.insert(path, ListedFile { bytes, modified_ms });
+        }
+        self.unreadable.extend(entries.unreadable);
     }
 
     /// The folders whose backups it lacks, since this node may not list them; each with the reason.
     pub fn unreadable(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.1.iter().map(|(folder, why)| (&**folder, &**why))
+        self.unreadable.iter().map(|(folder, why)| (&**folder, &**why))
     }
 
     /// The newest of each cluster first. Their numbers tell the order, since a clock may have been wrong.
     #[must_use]
-    pub fn backups(&self) -> Vec<Found> {
+    pub fn backups(&self) -> Vec<ListedBackup> {
         let found = |path: &String| {
             let stem = path.strip_suffix(".manifest")?;
             let [cluster, _, id] = Vec::from_iter(stem.split('/')).try_into().ok()?;
-            Some(Found {
+            Some(ListedBackup {
                 path: path.clone(),
                 cluster: cluster.into(),
                 id: id.into(),
-                is_verified: self.0.contains_key(&format!("{stem}.verified")),
+                is_verified: self.files.contains_key(&format!("{stem}.verified")),
             })
         };
-        let mut all = Vec::from_iter(self.0.keys().filter_map(found));
+        let mut all = Vec::from_iter(self.files.keys().filter_map(found));
         all.sort_by_key(|found| (found.cluster.clone(), Reverse(number_in(&found.id))));
         all
     }
@@ -62,7 +75,7 @@ impl Listing {
     ///
     /// # Errors
     /// There is none.
-    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<Found> {
+    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
         let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
         self.find(last_good.map_or(id, |(id, _)| id), Some(&folder_of(cluster)))
     }
@@ -71,15 +84,15 @@ impl Listing {
     ///
     /// # Errors
     /// There is none.
-    pub fn find(&self, id: &str, cluster: Option<&str>) -> Result<Found> {
+    pub fn find(&self, id: &str, cluster: Option<&str>) -> Result<ListedBackup> {
         let all = self.backups();
         // Without a cluster to ask, `latest` is clear if only one has backups here.
         let only = all
             .first()
             .filter(|first| all.iter().all(|other| other.cluster == first.cluster));
         let cluster = cluster.or(only.map(|only| &*only.cluster));
-        let is_latest = |found: &Found| id == "latest" && found.is_verified && Some(&*found.cluster) == cluster;
-        let is_named = |found: &Found| found.id == id || id.split_once('/') == Some((&found.cluster, &found.id));
+        let is_latest = |found: &ListedBackup| id == "latest" && found.is_verified && Some(&*found.cluster) == cluster;
+        let is_named = |found: &ListedBackup| found.id == id || id.split_once('/') == Some((&found.cluster, &found.id));
         if all.iter().filter(|found| is_named(found)).count() > 1 {
             return Err(Error::Refused(
                 "several clusters have that ID; write CLUSTER_ID/ID".into(),

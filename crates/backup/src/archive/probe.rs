@@ -24,7 +24,7 @@ impl Archive {
     /// # Errors
     /// [`Error::Target`], with the step that has failed.
     pub async fn probe(&self) -> Result<()> {
-        let listed = self.store.probes().await;
+        let listed = self.client.probes().await;
         let others = listed.map_err(|why| self.failed("list", "its files", &why))?;
         let left = || LEFT.lock().unwrap_or_else(PoisonError::into_inner);
         let name = left().take();
@@ -39,7 +39,7 @@ impl Archive {
             .filter(|file| now_ms.saturating_sub(file.modified_ms) > STALE_MS);
         for file in stale.take(STALE_DELETED_MAX) {
             // It may belong to another account, and harms nobody.
-            drop(self.store.delete(&file.path).await);
+            drop(self.client.delete(&file.path).await);
         }
         Ok(())
     }
@@ -51,7 +51,7 @@ impl Archive {
         );
         let content = Bytes::from(content);
         self.put(name, content.clone()).await?;
-        let (read, deleted) = (self.store.get(name).await, self.delete(name).await);
+        let (read, deleted) = (self.client.get(name).await, self.delete(name).await);
         if read.map_err(|why| self.failed("read back", name, &why))? != content {
             let why = "it differs from what was written; take away any cache or filter before the target";
             return Err(Error::Target(format!("can't read back {name} at {}: {why}", self.name)));

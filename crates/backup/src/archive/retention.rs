@@ -13,22 +13,22 @@ const FULLS_KEPT: usize = 2;
 /// clock and by the target's, whose time is that of its newest file. Manifests go first, so none names a missing file.
 pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now_ms: u64) -> Vec<&'a str> {
     let mut folders = BTreeMap::<&str, Vec<(&str, u64)>>::new();
-    for (path, (_, modified_ms)) in &listing.0 {
+    for (path, file) in &listing.files {
         if let [own, full, _] = Vec::from_iter(path.split('/'))[..]
             && own == cluster
         {
-            folders.entry(full).or_default().push((path, *modified_ms));
+            folders.entry(full).or_default().push((path, file.modified_ms));
         }
     }
-    let newest_ms = |files: &[(&str, u64)]| files.iter().map(|file| file.1).max().unwrap_or(0);
+    let newest_ms = |files: &[(&str, u64)]| files.iter().map(|(_, ms)| *ms).max().unwrap_or(0);
     let target_ms = folders.values().map(|files| newest_ms(files)).max().unwrap_or(0);
-    let is_verified = |full: &&str| listing.0.contains_key(&format!("{cluster}/{full}/{full}.verified"));
+    let is_verified = |full: &&str| listing.files.contains_key(&format!("{cluster}/{full}/{full}.verified"));
     let mut kept = Vec::from_iter(folders.keys().copied().filter(is_verified));
     kept.sort_by_key(|full| Reverse(number_in(full)));
     kept.truncate(FULLS_KEPT);
     let is_old = |files: &[(&str, u64)]| newest_ms(files).saturating_add(keep_ms) < now_ms.min(target_ms);
     folders.retain(|full, files| keep_ms > 0 && is_old(files) && !kept.contains(full));
-    let mut files = Vec::from_iter(folders.values().flatten().map(|file| file.0));
+    let mut files = Vec::from_iter(folders.values().flatten().map(|(path, _)| *path));
     files.sort_by_key(|path| path.ends_with(".data"));
     files
 }

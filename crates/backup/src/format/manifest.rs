@@ -61,18 +61,18 @@ pub enum Content {
 /// One range of an available bucket. Each list of files is in the order of the records' names.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedRange {
-    pub(crate) records: Vec<File>,
+    pub(crate) records: Vec<SavedFile>,
     /// Of each of `records`.
-    pub(crate) hashes: Vec<File>,
+    pub(crate) hashes: Vec<SavedFile>,
     /// The records that differ from those, and the deletions of those that are gone.
-    pub(crate) changes: Vec<File>,
+    pub(crate) changes: Vec<SavedFile>,
 }
 
 /// A consistent bucket, or the pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedGroup {
-    pub(crate) pages: Vec<File>,
-    pub(crate) feed: Vec<File>,
+    pub(crate) pages: Vec<SavedFile>,
+    pub(crate) feed: Vec<SavedFile>,
     /// It can be restored as of any moment from this one to the last.
     pub(crate) first: SavedMark,
     pub(crate) last: SavedMark,
@@ -95,7 +95,7 @@ pub(crate) struct SavedMark {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct File {
+pub(crate) struct SavedFile {
     /// Within the manifest's folder.
     pub name: String,
     pub bytes: u64,
@@ -139,7 +139,7 @@ impl Manifest {
         }
         let manifest: Self = serde_json::from_slice(json).map_err(|_| Error::damaged(path, "is no manifest"))?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-        let is_inside = |file: &File| {
+        let is_inside = |file: &SavedFile| {
             file.name
                 .strip_suffix(".data")
                 .is_some_and(|name| name.bytes().all(is_plain))
@@ -190,7 +190,7 @@ impl Manifest {
             .ok_or_else(|| Error::damaged(&self.path, "has users that this release can't read"))
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = &File> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &SavedFile> {
         self.buckets.iter().flat_map(|bucket| bucket.content.files())
     }
 
@@ -200,7 +200,7 @@ impl Manifest {
 }
 
 impl Content {
-    pub(crate) fn files(&self) -> Vec<&File> {
+    pub(crate) fn files(&self) -> Vec<&SavedFile> {
         match self {
             Self::Available(ranges) => Vec::from_iter(ranges.iter().flat_map(|range| {
                 let SavedRange {
@@ -216,7 +216,7 @@ impl Content {
 
     /// Those of its files that a restore loads.
     pub(crate) fn records(&self) -> u64 {
-        let files: Vec<&File> = match self {
+        let files: Vec<&SavedFile> = match self {
             Self::Available(ranges) => (ranges
                 .iter()
                 .flat_map(|range| range.records.iter().chain(&range.changes)))
@@ -228,7 +228,7 @@ impl Content {
 
     /// The least that a copy takes on disk. A later change may delete a record, and the feed may only overwrite.
     pub(crate) fn bytes_min(&self) -> u64 {
-        let total = |files: &[File], part: fn(&File) -> u64| sum(files.iter().map(part));
+        let total = |files: &[SavedFile], part: fn(&SavedFile) -> u64| sum(files.iter().map(part));
         let left = |range: &SavedRange| {
             let records = total(&range.records, |file| file.records);
             let unchanged = records.saturating_sub(total(&range.changes, |file| file.records));
@@ -264,7 +264,7 @@ impl SavedMark {
     }
 }
 
-impl File {
+impl SavedFile {
     /// True if the backup of this ID has written it.
     pub(crate) fn is_of(&self, id: &str) -> bool {
         self.name.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'))

@@ -31,6 +31,13 @@ const LEVEL: i32 = 1;
 #[derive(Clone, Debug, Default)]
 pub struct Keys(pub Vec<Secret>);
 
+/// A file that was taken out of its envelope.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Unsealed {
+    pub content: Bytes,
+    pub is_encrypted: bool,
+}
+
 impl Keys {
     /// Names the key that encrypts, and tells nothing of it.
     #[must_use]
@@ -53,11 +60,15 @@ impl Keys {
         head.into()
     }
 
-    /// The content, and whether it was encrypted.
-    pub(crate) fn open(&self, name: &str, file: &[u8]) -> Result<(Bytes, bool)> {
+    pub(crate) fn open(&self, name: &str, file: &[u8]) -> Result<Unsealed> {
         let unpack = |body: &[u8]| unpack(body).ok_or_else(|| Error::damaged(name, "can't be unpacked"));
         match file.strip_prefix(MAGIC) {
-            Some([VERSION, 0, body @ ..]) => return Ok((unpack(body)?, false)),
+            Some([VERSION, 0, body @ ..]) => {
+                return Ok(Unsealed {
+                    content: unpack(body)?,
+                    is_encrypted: false,
+                });
+            }
             Some([VERSION, 1, ..]) if file.len() >= HEAD_BYTES => {}
             Some([version, ..]) if *version > VERSION => {
                 return Err(Error::damaged(
@@ -79,7 +90,10 @@ impl Keys {
         let mut body = body.to_vec();
         let opened = file_key(key, head, name).open_in_place(nonce(), Aad::from(head), &mut body);
         let body = opened.map_err(|_| Error::damaged(name, "was changed, cut short or renamed"))?;
-        Ok((unpack(body)?, true))
+        Ok(Unsealed {
+            content: unpack(body)?,
+            is_encrypted: true,
+        })
     }
 }
 

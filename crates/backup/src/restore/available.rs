@@ -13,7 +13,7 @@ use torc_txn::feed::Write;
 use crate::error::{Error, Result};
 use crate::format::manifest::SavedRange;
 use crate::format::records::decode;
-use crate::task::record_files::Reader;
+use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, options};
 
 /// A round is sorted into the bucket's order, which differs from the backup's under a new name. It then has enough
@@ -27,8 +27,8 @@ const BATCH_BYTES: usize = 128 << 10;
 const BATCHES_AT_ONCE: usize = 16;
 
 struct Merged<'a> {
-    records: Reader<'a>,
-    changes: Reader<'a>,
+    records: RecordReader<'a>,
+    changes: RecordReader<'a>,
     /// The next change.
     change: Option<Write>,
 }
@@ -42,8 +42,8 @@ pub(super) async fn load(
     latest: Wall,
 ) -> Result<()> {
     let mut merged = Merged {
-        records: Reader::new(worker, folder, &saved.records),
-        changes: Reader::new(worker, folder, &saved.changes),
+        records: RecordReader::new(worker, folder, &saved.records),
+        changes: RecordReader::new(worker, folder, &saved.changes),
         change: None,
     };
     loop {

@@ -10,17 +10,24 @@ use torc_txn::feed::{Loader, Mark, Record};
 use crate::error::Result;
 use crate::format::manifest::SavedMark;
 use crate::restore::feed::{LiveFeed, SavedFeed};
-use crate::restore::source::Wanted;
+use crate::restore::source::RestorePoint;
 use crate::restore::until::cut::Cut;
-use crate::task::record_files::Reader;
+use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, refused};
 
 /// Keeps an idle leader busy while the answers travel. Beside clients the node runs only a few of them at a time.
 const PAGES_AT_ONCE: usize = 32;
 
+/// The writes of one call that loads records.
+pub(super) struct Batch {
+    /// The stage that [`Loader`] has given it, by which the bucket ignores a late repetition.
+    pub stage: u64,
+    pub writes: Bytes,
+}
+
 pub(super) struct Batches<'a> {
     pub loader: Loader,
-    pub pages: Reader<'a>,
+    pub pages: RecordReader<'a>,
     worker: &'a Worker,
     feed: SavedFeed<'a>,
     /// Of the files, until they have been read.
@@ -33,7 +40,12 @@ pub(super) struct Batches<'a> {
 
 impl<'a> Batches<'a> {
     /// `cut` is that of the wanted moment.
-    pub(super) fn new(worker: &'a Worker, (manifest, source, until_ms): Wanted<'a>, cut: Option<Cut>) -> Result<Self> {
+    pub(super) fn new(worker: &'a Worker, point: RestorePoint<'a>, cut: Option<Cut>) -> Result<Self> {
+        let RestorePoint {
+            manifest,
+            source,
+            until_ms,
+        } = point;
         let saved = source.saved(manifest)?;
         let dated = |mark: &SavedMark| cut.as_ref().map_or_else(|| mark.into(), |cut| cut.dated(mark));
         let live = source.live().filter(|_| until_ms.is_some());
@@ -41,7 +53,7 @@ impl<'a> Batches<'a> {
         loader.is_split = source.is_split;
         Ok(Self {
             loader,
-            pages: Reader::new(worker, manifest.folder(), &saved.pages),
+            pages: RecordReader::new(worker, manifest.folder(), &saved.pages),
             worker,
             feed: SavedFeed::new(worker, manifest.folder(), saved),
             last: Some(dated(&saved.last)),
@@ -52,7 +64,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch of pages. These may be written in any order.
-    pub(super) async fn next_page(&mut self) -> Result<Option<(u64, Bytes)>> {
+    pub(super) async fn next_page(&mut self) -> Result<Option<Batch>> {
         let mut records = 0;
         while !self.loader.is_full()
             && let Some((name, value)) = self.pages.next().await?
@@ -64,7 +76,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch of the feed. These follow all pages, one by one.
-    pub(super) async fn next_feed(&mut self) -> Result<Option<(u64, Bytes)>> {
+    pub(super) async fn next_feed(&mut self) -> Result<Option<Batch>> {
         let mut records = 0;
         while !self.loader.is_full() && !self.loader.is_past_until() {
             if let Some(record) = self.waiting.pop_front() {
@@ -92,10 +104,10 @@ impl<'a> Batches<'a> {
         self.waiting = records.into();
     }
 
-    async fn take(&mut self, records: usize) -> Option<(u64, Bytes)> {
-        let batch = self.loader.take()?;
-        self.worker.count(records, batch.1.len()).await;
-        Some(batch)
+    async fn take(&mut self, records: usize) -> Option<Batch> {
+        let (stage, writes) = self.loader.take()?;
+        self.worker.count(records, writes.len()).await;
+        Some(Batch { stage, writes })
     }
 
     /// Writes all batches with `load`.
@@ -106,8 +118,8 @@ impl<'a> Batches<'a> {
         let pages = stream::try_unfold(&mut *self, async |batches| {
             Ok(batches.next_page().await?.map(|batch| (batch, batches)))
         });
-        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |(stage, writes)| load(stage, writes))).await?;
-        while let Some((stage, writes)) = self.next_feed().await? {
+        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |Batch { stage, writes }| load(stage, writes))).await?;
+        while let Some(Batch { stage, writes }) = self.next_feed().await? {
             load(stage, writes).await?;
         }
         Ok(())

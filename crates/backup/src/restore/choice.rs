@@ -10,7 +10,7 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::JobKind;
 
 use crate::archive::access::Archive;
-use crate::archive::listing::{Found, Listing};
+use crate::archive::listing::{ListedBackup, Listing};
 use crate::error::{Error, Result};
 use crate::format::manifest::{Manifest, sum};
 use crate::format::names::{folder_of, number_in};
@@ -34,7 +34,7 @@ pub struct Backups<'a> {
     pub(super) date: fn(u64) -> String,
     listing: Listing,
     /// The newest of each cluster first.
-    all: Vec<Found>,
+    all: Vec<ListedBackup>,
 }
 
 pub(super) struct Chosen {
@@ -42,12 +42,12 @@ pub(super) struct Chosen {
     /// For `latest` with a time: the next backup, which may have more feed.
     pub later: Option<Manifest>,
     /// No wrong clock shows in the dates of its cluster's backups.
-    pub are_dates_sound: bool,
+    pub are_dates_trusted: bool,
 }
 
 /// The newest verified backup of another cluster.
 struct Other<'a> {
-    found: &'a Found,
+    found: &'a ListedBackup,
     /// `None` if it can't be read, as under another key.
     manifest: Option<Manifest>,
 }
@@ -85,7 +85,7 @@ impl<'a> Backups<'a> {
     ///
     /// # Errors
     /// There is none, or `latest` is empty and another cluster's is not.
-    pub async fn to_verify(&self, id: &str, takes_plain: bool) -> Result<Found> {
+    pub async fn to_verify(&self, id: &str, takes_plain: bool) -> Result<ListedBackup> {
         let found = self.find(id);
         if id != LATEST {
             return found.cloned();
@@ -109,7 +109,7 @@ impl<'a> Backups<'a> {
             let chosen = Chosen {
                 manifest: self.archive.manifest(&found.path, request.takes_plain).await?,
                 later: None,
-                are_dates_sound: self.misdated(&found.cluster).is_empty(),
+                are_dates_trusted: self.misdated(&found.cluster).is_empty(),
             };
             return Ok((chosen, None));
         }
@@ -134,14 +134,14 @@ impl<'a> Backups<'a> {
     }
 
     /// An ID, `CLUSTER_ID/ID`, or `latest`. Clusters that began in the same second may have the same ID.
-    fn find(&self, name: &str) -> Result<&Found> {
+    fn find(&self, name: &str) -> Result<&ListedBackup> {
         let (own, last_good) = (folder_of(self.cluster), self.cluster.backups().last_good.as_ref());
         let (cluster, id) = match name.split_once('/') {
             Some((cluster, id)) => (Some(cluster), id),
             None if name == LATEST => (Some(&*own), last_good.map_or(name, |(id, _)| id)),
             None => (None, name),
         };
-        let is_meant = |found: &&Found| {
+        let is_meant = |found: &&ListedBackup| {
             cluster.is_none_or(|cluster| cluster == found.cluster)
                 && (found.id == id || (id == LATEST && found.is_verified))
         };
@@ -172,10 +172,10 @@ impl<'a> Backups<'a> {
     }
 
     /// With a time, that is the last one before it.
-    async fn latest(&self, request: &Request) -> Result<(&Found, Chosen)> {
+    async fn latest(&self, request: &Request) -> Result<(&ListedBackup, Chosen)> {
         let (newest, own) = (self.find(LATEST)?, folder_of(self.cluster));
         let misdated = self.misdated(&own);
-        let is_candidate = |found: &&Found| found.cluster == own && (found.is_verified || *found == newest);
+        let is_candidate = |found: &&ListedBackup| found.cluster == own && (found.is_verified || *found == newest);
         let mut candidates = self
             .all
             .iter()
@@ -197,7 +197,7 @@ impl<'a> Backups<'a> {
                 let chosen = Chosen {
                     manifest,
                     later,
-                    are_dates_sound: misdated.is_empty(),
+                    are_dates_trusted: misdated.is_empty(),
                 };
                 return Ok((found, chosen));
             }
@@ -211,7 +211,7 @@ impl<'a> Backups<'a> {
 
     /// The backups of a cluster whose dates disagree with their order, the present, or the target's clock. A copied
     /// file has a later date at the target, but never an earlier one.
-    fn misdated(&self, cluster: &str) -> Vec<&Found> {
+    fn misdated(&self, cluster: &str) -> Vec<&ListedBackup> {
         let all = Vec::from_iter(self.all.iter().filter(|found| found.cluster == cluster));
         let is_misdated = |at: &usize| {
             let (newer, own, older) = (&all[..*at], stamp_of(all[*at]), &all[at + 1..]);
@@ -224,7 +224,13 @@ impl<'a> Backups<'a> {
     }
 
     /// Why this backup of the cluster's own is hardly the one that is meant.
-    fn doubt(&self, found: &Found, own: &Manifest, request: &Request, others: &[Other<'_>]) -> Option<&'static str> {
+    fn doubt(
+        &self,
+        found: &ListedBackup,
+        own: &Manifest,
+        request: &Request,
+        others: &[Other<'_>],
+    ) -> Option<&'static str> {
         // With a time, the feed may bring what the backup lacks.
         let has_no_feed = request.until_ms.is_none();
         if records(own, None) == 0 && (others.iter()).any(|other| has_no_feed || self.is_predecessor(other.found)) {
@@ -240,7 +246,7 @@ impl<'a> Backups<'a> {
             .then_some("holds next to nothing of what an earlier cluster had")
     }
 
-    fn is_of_a_new_cluster(&self, found: &Found) -> bool {
+    fn is_of_a_new_cluster(&self, found: &ListedBackup) -> bool {
         let restored = self.cluster.backups().last(JobKind::Restore);
         let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));
         let first_ms = self.first().map_or(0, |first| self.stored_ms(first));
@@ -248,13 +254,13 @@ impl<'a> Backups<'a> {
     }
 
     /// The cluster's oldest backup.
-    fn first(&self) -> Option<&Found> {
+    fn first(&self) -> Option<&ListedBackup> {
         let own = folder_of(self.cluster);
         self.all.iter().rfind(|found| found.cluster == own)
     }
 
     /// True unless both the nodes' clocks and the target's say that it was made after this cluster's first backup.
-    fn is_predecessor(&self, newest: &Found) -> bool {
+    fn is_predecessor(&self, newest: &ListedBackup) -> bool {
         (self.first())
             .is_none_or(|first| stamp_of(newest) < stamp_of(first) || self.stored_ms(newest) <= self.stored_ms(first))
     }
@@ -302,8 +308,8 @@ impl<'a> Backups<'a> {
     }
 
     /// When the target stored its manifest, by the target's clock.
-    fn stored_ms(&self, found: &Found) -> u64 {
-        self.listing.0.get(&found.path).map_or(0, |file| file.1)
+    fn stored_ms(&self, found: &ListedBackup) -> u64 {
+        self.listing.files.get(&found.path).map_or(0, |file| file.modified_ms)
     }
 
     /// A time as it stands in an ID. Such texts sort by time.
@@ -318,11 +324,11 @@ impl Other<'_> {
     }
 }
 
-fn stamp_of(found: &Found) -> &str {
+fn stamp_of(found: &ListedBackup) -> &str {
     found.id.get(..STAMP_CHARS).unwrap_or_default()
 }
 
-fn unlikely(own: &Found, why: &str) -> Error {
+fn unlikely(own: &ListedBackup, why: &str) -> Error {
     let id = &own.id;
     Error::Refused(format!(
         "`latest` is this cluster's own backup {id}, which {why} (if you mean it, give its ID)"

@@ -9,16 +9,16 @@ use torc_txn::feed::{Call, Mark};
 
 use crate::error::Result;
 use crate::restore::batches::Batches;
-use crate::restore::source::Wanted;
+use crate::restore::source::RestorePoint;
 use crate::restore::until::cut::Cut;
 use crate::task::worker::Worker;
 
 /// A bucket may be replaced because it has lost its majority.
 const OLD_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
-pub(super) async fn load(worker: &Worker, wanted: Wanted<'_>, bucket: &Bucket, cluster: &Cluster) -> Result<()> {
+pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Bucket, cluster: &Cluster) -> Result<()> {
     let call = async |call: Call| worker.call_feed(bucket.id, call.job()).await.map(drop);
-    let mut batches = Batches::new(worker, wanted, Cut::find(worker, wanted).await?)?;
+    let mut batches = Batches::new(worker, point, Cut::find(worker, point).await?)?;
     batches.load(|stage, writes| call(Call::Load { stage, writes })).await?;
     let replaced = cluster
         .bucket_named(&bucket.name)

@@ -6,11 +6,11 @@ use torc_txn::feed::{Copied, Copier, Record};
 
 use crate::error::Result;
 use crate::format::manifest::SavedGroup;
-use crate::task::record_files::Reader;
+use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, refused};
 
 pub(super) struct SavedFeed<'a> {
-    reader: Reader<'a>,
+    reader: RecordReader<'a>,
     /// The first record of the next revision.
     next: Option<Record>,
 }
@@ -23,7 +23,7 @@ pub(super) struct LiveFeed {
 
 impl<'a> SavedFeed<'a> {
     pub(super) fn new(worker: &'a Worker, folder: &'a str, saved: &'a SavedGroup) -> Self {
-        let reader = Reader::new(worker, folder, &saved.feed);
+        let reader = RecordReader::new(worker, folder, &saved.feed);
         Self { reader, next: None }
     }
 

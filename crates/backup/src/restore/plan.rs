@@ -13,7 +13,7 @@ use crate::restore::source::Source;
 
 /// What the node that begins a restore decides.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Plan {
+pub struct RestorePlan {
     /// The path of the backup's manifest.
     pub manifest: String,
     pub takes_plain: bool,
@@ -25,7 +25,7 @@ pub struct Plan {
     pub is_all: bool,
     pub bytes_per_second: u64,
     pub(super) buckets: Vec<NewBucket>,
-    pub(super) tables: Option<Tables>,
+    pub(super) tables: Option<NewTables>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,13 +36,13 @@ pub(super) struct NewBucket {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Tables {
+pub(super) struct NewTables {
     pub source: Source,
     /// Former and new names; `None` for all under their own.
     pub names: Option<Vec<(String, String)>>,
     /// The replication and the groups that the pool gets, as in `Bucket::to_saved`. Release 0.3.0 ignores them.
-    #[serde(default)]
-    pub pool: Option<Binary>,
+    #[serde(default, rename = "pool")]
+    pub bucket_settings: Option<Binary>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,12 +50,12 @@ pub enum Step {
     Hide,
     /// By its place in the plan.
     Group(usize),
-    Tables,
+    NewTables,
     Range(usize),
     Publish,
 }
 
-impl Plan {
+impl RestorePlan {
     #[must_use]
     pub fn steps(&self) -> Vec<Step> {
         let modes = Vec::from_iter(self.settings().map(|(bucket, _)| bucket.mode));
@@ -65,7 +65,7 @@ impl Plan {
         let ranges = (0..RANGES)
             .filter(|_| modes.contains(&Mode::Available))
             .map(Step::Range);
-        let loads = groups.chain(self.tables.iter().map(|_| Step::Tables)).chain(ranges);
+        let loads = groups.chain(self.tables.iter().map(|_| Step::NewTables)).chain(ranges);
         [Step::Hide].into_iter().chain(loads).chain([Step::Publish]).collect()
     }
 
@@ -127,7 +127,7 @@ impl Plan {
 
     #[must_use]
     pub fn to_publish(&self, cluster: &Cluster, manifest: &Manifest) -> JobChange {
-        let (databases, _) = self.databases(cluster, manifest);
+        let databases = self.databases(cluster, manifest).restorable;
         JobChange::Publish {
             databases,
             replaces: self.replaces,

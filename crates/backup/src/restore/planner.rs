@@ -12,15 +12,15 @@ use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, sum};
 use crate::format::names::folder_of;
 use crate::format::sealing::random;
 use crate::restore::choice::{Backups, Chosen};
-use crate::restore::plan::{NewBucket, Plan, Step, Tables};
+use crate::restore::plan::{NewBucket, NewTables, RestorePlan, Step};
 use crate::restore::request::{Request, selected};
 use crate::restore::source::Source;
 use crate::restore::{settings, users};
 use crate::task::clock::{Clock, SKEW_MS_MAX};
 
 #[derive(Clone, Debug)]
-pub struct Planned {
-    pub plan: Plan,
+pub struct PlannedRestore {
+    pub plan: RestorePlan,
     pub tasks: Vec<Task>,
     pub manifest: Manifest,
     /// Former and new names of the buckets and tables.
@@ -35,7 +35,12 @@ pub struct Planned {
 ///
 /// # Errors
 /// Why it can't be done.
-pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+pub async fn plan(
+    archive: &Archive,
+    cluster: &Cluster,
+    request: &Request,
+    date: fn(u64) -> String,
+) -> Result<PlannedRestore> {
     let backups = Backups::list(archive, cluster, Clock::default().now_ms(), date).await?;
     backups.plan(request).await
 }
@@ -43,7 +48,7 @@ pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date:
 impl Backups<'_> {
     /// # Errors
     /// Why the restore can't be done.
-    pub async fn plan(&self, request: &Request) -> Result<Planned> {
+    pub async fn plan(&self, request: &Request) -> Result<PlannedRestore> {
         let (chosen, note) = self.to_restore(request).await?;
         let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
         planned.notes.extend(note);
@@ -51,10 +56,10 @@ impl Backups<'_> {
     }
 }
 
-fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<PlannedRestore> {
     let manifest = &chosen.manifest;
-    let mut planned = Planned {
-        plan: Plan {
+    let mut planned = PlannedRestore {
+        plan: RestorePlan {
             manifest: manifest.path.clone(),
             takes_plain: request.takes_plain,
             until_ms: request.until_ms,
@@ -66,7 +71,7 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
             },
             is_all: request.bucket.is_none(),
             bytes_per_second: request.bytes_per_second,
-            ..Plan::default()
+            ..RestorePlan::default()
         },
         tasks: Vec::new(),
         manifest: manifest.clone(),
@@ -80,7 +85,7 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
         planned.add(saved, source, content, cluster, request)?;
         contents.push((saved.id, content));
     }
-    let (_, lost) = planned.plan.databases(cluster, manifest);
+    let lost = planned.plan.databases(cluster, manifest).lost;
     let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
     planned.notes.extend(lost.into_iter().map(note));
     let task = |step| Task {
@@ -109,24 +114,28 @@ fn source<'a>(
         let mark = &content.group()?.first;
         Some((mark.revision, mark.time_ms, mark.root.clone()))
     };
-    let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
-    let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
+    let is_continuation =
+        |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
+    let later = later
+        .and_then(|later| Some((later, later.bucket(id)?)))
+        .filter(is_continuation);
     let (manifest, content) = later.unwrap_or((manifest, &saved.content));
     manifest.check_fits(cluster.features())?;
     let refused = |text: String| Err(Error::Refused(text));
     // Other dates are judged while the bucket is loaded, by the times in its feed.
-    let is_sound = |date_ms: u64| chosen.are_dates_sound && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
+    let is_trusted =
+        |date_ms: u64| chosen.are_dates_trusted && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
     match (request.until_ms, content.group()) {
         (Some(_), None) if request.bucket.is_some() => refused(format!(
             "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
         )),
-        (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_sound(group.first.date_ms()) => {
+        (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_trusted(group.first.date_ms()) => {
             let first = date(group.first.date_ms());
             refused(format!(
                 "this backup has '{name}' only from {first} on; name an earlier one, or `latest`"
             ))
         }
-        (Some(until_ms), Some(group)) if until_ms > group.last.date_ms() && !is_live && chosen.are_dates_sound => {
+        (Some(until_ms), Some(group)) if until_ms > group.last.date_ms() && !is_live && chosen.are_dates_trusted => {
             let last = date(group.last.date_ms());
             refused(format!(
                 "'{name}' is known only up to {last}, since its feed went with it; leave --until out"
@@ -151,7 +160,7 @@ fn source<'a>(
     }
 }
 
-impl Planned {
+impl PlannedRestore {
     fn add(
         &mut self,
         saved: &SavedBucket,
@@ -166,10 +175,10 @@ impl Planned {
         let is_on_disk = bucket.storage == StorageClass::Disk;
         if saved.id == POOL_ID.0 {
             let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == POOL);
-            let new = settings::pool_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
-            let pool = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
+            let new = settings::tables_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
+            let bucket_settings = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
             wanted = new.or(cluster.wanted_by(POOL_ID).cloned()).unwrap_or(wanted);
-            self.add_tables(source, content, request, pool)?;
+            self.add_tables(source, content, request, bucket_settings)?;
         } else {
             let name = request.new_name.as_ref().unwrap_or(&saved.name);
             if request.new_name.is_some() && !Bucket::is_name(name) {
@@ -198,7 +207,13 @@ impl Planned {
         Ok(())
     }
 
-    fn add_tables(&mut self, source: Source, content: &Content, request: &Request, pool: Option<Binary>) -> Result<()> {
+    fn add_tables(
+        &mut self,
+        source: Source,
+        content: &Content,
+        request: &Request,
+        bucket_settings: Option<Binary>,
+    ) -> Result<()> {
         let table = |name: &String| Some(name.strip_prefix(TABLE_PREFIX)?.to_owned()).filter(|name| !name.is_empty());
         let names = match (
             request.bucket.as_ref().and_then(table),
@@ -221,25 +236,29 @@ impl Planned {
         let all = content
             .group()
             .iter()
-            .flat_map(|pool| &pool.tables)
+            .flat_map(|group| &group.tables)
             .map(|name| (name.clone(), name.clone()))
             .collect();
         let prefixed =
             |(former, name): (String, String)| (format!("{TABLE_PREFIX}{former}"), format!("{TABLE_PREFIX}{name}"));
         self.names
             .extend(names.clone().unwrap_or(all).into_iter().map(prefixed));
-        self.plan.tables = Some(Tables { source, names, pool });
+        self.plan.tables = Some(NewTables {
+            source,
+            names,
+            bucket_settings,
+        });
         Ok(())
     }
 }
 
 fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
-    let (pool, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
+    let (tables, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
     let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));
     match step {
         Step::Hide | Step::Publish => 0,
         Step::Group(at) => buckets.get(at).copied().map_or(0, content),
-        Step::Tables => pool.first().copied().map_or(0, content),
+        Step::NewTables => tables.first().copied().map_or(0, content),
         Step::Range(range) => {
             let ranges = contents.iter().filter_map(|(_, content)| content.range(range));
             sum(ranges.flat_map(|range| &range.records).map(|file| file.records))

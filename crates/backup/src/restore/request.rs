@@ -52,8 +52,8 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
     let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
     let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
         // The feed may bring a later table.
-        (Some(table), Some(pool)) if !table.is_empty() && request.until_ms.is_none() => {
-            pool.tables.iter().any(|known| known == table)
+        (Some(table), Some(group)) if !table.is_empty() && request.until_ms.is_none() => {
+            group.tables.iter().any(|known| known == table)
         }
         _ => true,
     };

@@ -8,8 +8,16 @@ use torc_core::model::bucket::{Bucket, Databases, POOL, POOL_ID};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::format::manifest::Manifest;
-use crate::restore::plan::Plan;
+use crate::restore::plan::RestorePlan;
 use crate::restore::request::Request;
+
+/// The Redis databases that use another bucket than they did in the backup.
+pub(super) struct ChangedDatabases {
+    /// Their former bucket exists or is being restored, so they can be set back.
+    pub restorable: Databases,
+    /// Their former bucket is gone.
+    pub lost: Databases,
+}
 
 /// Gives names to quorums that count more answers than the bucket will have copies. Once it has its former copies
 /// again, a name asks for no fewer answers than the number did.
@@ -33,7 +41,7 @@ pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<Strin
 
 /// The replication that the pool is to get; `None` if it keeps its settings. One table changes nothing for the others,
 /// and only `--replace` or `--n` takes copies away.
-pub(super) fn pool_replication(
+pub(super) fn tables_replication(
     saved: Wanted,
     is_all_tables: bool,
     cluster: &Cluster,
@@ -45,25 +53,25 @@ pub(super) fn pool_replication(
     let current = cluster.wanted_by(POOL_ID);
     let wanted = match current {
         Some(current) if !is_all_tables || (!is_decided && current.copies() >= asked.copies()) => current.clone(),
-        Some(_) | None => possible(asked.clone(), cluster),
+        Some(_) | None => nearest_possible(asked.clone(), cluster),
     };
     if wanted != asked {
-        let (gets, asked) = (words(&wanted), words(&asked));
+        let (gets, asked) = (describe(&wanted), describe(&asked));
         notes.push(format!(
             "The tables will have {gets}, not {asked}; `torc bucket set {POOL}` changes that."
         ));
     } else if let Some(current) = current.filter(|current| **current != wanted) {
         notes.push(format!(
             "All tables will have {} instead of {}.",
-            words(&wanted),
-            words(current)
+            describe(&wanted),
+            describe(current)
         ));
     }
     (is_all_tables || current.is_none()).then_some(wanted)
 }
 
 /// The nearest replication that the pool can get. A data centre needs its nodes, and so does each copy that is added.
-fn possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
+fn nearest_possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
     if cluster.copies_placed(&wanted) == wanted.copies() {
         return wanted;
     }
@@ -74,7 +82,7 @@ fn possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
     }
 }
 
-fn words(wanted: &Wanted) -> String {
+fn describe(wanted: &Wanted) -> String {
     match wanted {
         Wanted::Copies(copies) => format!("n={copies}"),
         Wanted::ByDc(by_dc) => {
@@ -84,37 +92,37 @@ fn words(wanted: &Wanted) -> String {
     }
 }
 
-impl Plan {
+impl RestorePlan {
     /// The command that creates an unused pool with the backup's settings, so that its groups share the load.
     #[must_use]
     pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), unused) = self.pool().zip(cluster.unused_named(POOL))?;
+        let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(POOL))?;
         let groups = saved.groups;
-        Some(cluster.to_create(Bucket { groups, ..unused }, possible(wanted, cluster)))
+        Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
     }
 
     /// The command that gives them to a pool that lacks them. It keeps the groups that it has.
     #[must_use]
     pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), old) = self.pool().zip(cluster.bucket_named(POOL))?;
-        let (groups, wanted) = (saved.groups.max(old.groups), possible(wanted, cluster));
+        let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(POOL))?;
+        let (groups, wanted) = (saved.groups.max(old.groups), nearest_possible(wanted, cluster));
         let is_new = groups != old.groups || cluster.wanted_by(POOL_ID) != Some(&wanted);
         is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
     }
 
-    fn pool(&self) -> Option<(Bucket, Wanted)> {
-        Bucket::from_saved(&self.tables.as_ref()?.pool.as_ref()?.0)
+    fn tables_bucket(&self) -> Option<(Bucket, Wanted)> {
+        Bucket::from_saved(&self.tables.as_ref()?.bucket_settings.as_ref()?.0)
     }
 
-    /// The Redis databases that differ from the backup's: those that can be set, and those whose bucket is gone.
-    pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> (Databases, Databases) {
+    pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> ChangedDatabases {
         let (catalog, restored) = (cluster.catalog(), Vec::from_iter(self.settings()));
         let differs = |(number, name): &(&u8, &String)| {
             self.is_all && catalog.database((**number).into()).is_none_or(|now| **now != ***name)
         };
         let differing = manifest.databases.iter().filter(differs);
         let is_there = |name: &str| catalog.named(name).is_some() || restored.iter().any(|(new, _)| *new.name == *name);
-        (differing.map(|(number, name)| (*number, name.as_str().into())))
-            .partition(|(_, name): &(_, Arc<str>)| is_there(name))
+        let (restorable, lost) = (differing.map(|(number, name)| (*number, name.as_str().into())))
+            .partition(|(_, name): &(_, Arc<str>)| is_there(name));
+        ChangedDatabases { restorable, lost }
     }
 }

@@ -19,8 +19,14 @@ pub(super) struct Source {
     pub is_split: bool,
 }
 
-/// A manifest, a bucket of it, and the last moment that is wanted.
-pub(super) type Wanted<'a> = (&'a Manifest, &'a Source, Option<u64>);
+/// A consistent bucket of a backup, as of the moment to which it is restored.
+#[derive(Clone, Copy)]
+pub(super) struct RestorePoint<'a> {
+    pub manifest: &'a Manifest,
+    pub source: &'a Source,
+    /// The moment of `--until`; `None` for the end of the backup.
+    pub until_ms: Option<u64>,
+}
 
 impl Source {
     pub(super) fn saved<'a>(&self, manifest: &'a Manifest) -> Result<&'a SavedGroup> {

@@ -10,20 +10,25 @@ use torc_txn::feed::{put_write, writes_in};
 use crate::error::{Error, Result};
 use crate::format::manifest::Manifest;
 use crate::restore::batches::Batches;
-use crate::restore::plan::{Plan, Tables};
+use crate::restore::plan::{NewTables, RestorePlan};
+use crate::restore::source::RestorePoint;
 use crate::restore::until::cut::Cut;
 use crate::task::worker::Worker;
 
 pub(super) async fn load(
     worker: &Worker,
     manifest: &Manifest,
-    tables: &Tables,
-    plan: &Plan,
+    tables: &NewTables,
+    plan: &RestorePlan,
     number: u64,
 ) -> Result<()> {
-    let wanted = (manifest, &tables.source, plan.until_ms);
-    let cut = Cut::find(worker, wanted).await?;
-    let schemas = schemas(Batches::new(worker, wanted, cut.clone())?).await?;
+    let point = RestorePoint {
+        manifest,
+        source: &tables.source,
+        until_ms: plan.until_ms,
+    };
+    let cut = Cut::find(worker, point).await?;
+    let schemas = schemas(Batches::new(worker, point, cut.clone())?).await?;
     worker.progress().records = 0;
     let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
     let mut prefixes = BTreeSet::new();
@@ -48,7 +53,7 @@ pub(super) async fn load(
             false => run(worker, number, RestoreStep::Load { stage, writes }).await,
         }
     };
-    Batches::new(worker, wanted, cut)?.load(load).await
+    Batches::new(worker, point, cut)?.load(load).await
 }
 
 async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
@@ -57,8 +62,8 @@ async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
         schemas.on_write(&name, value.as_deref());
     }
     batches.pages.skip_rest();
-    while let Some((_, batch)) = batches.next_feed().await? {
-        let writes = writes_in(&batch).unwrap_or_default();
+    while let Some(batch) = batches.next_feed().await? {
+        let writes = writes_in(&batch.writes).unwrap_or_default();
         (writes.iter()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));
     }
     Ok(schemas)

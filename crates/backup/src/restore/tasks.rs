@@ -6,12 +6,12 @@ use torc_core::cluster::Cluster;
 use torc_core::model::bucket::Bucket;
 
 use crate::error::{Error, Result, unknown_job};
-use crate::restore::plan::{NewBucket, Plan, Step};
-use crate::restore::source::Source;
+use crate::restore::plan::{NewBucket, RestorePlan, Step};
+use crate::restore::source::{RestorePoint, Source};
 use crate::restore::{available, consistent, tables};
 use crate::task::worker::Worker;
 
-impl Plan {
+impl RestorePlan {
     /// Runs a step between the first and the last, of the job with this number.
     ///
     /// # Errors
@@ -25,10 +25,15 @@ impl Plan {
         match (step, &self.tables) {
             (Step::Group(at), _) => {
                 let (new, bucket) = (&self.buckets[at], hidden(&self.buckets[at])?);
-                let batches = (&manifest(&new.source).await?, &new.source, self.until_ms);
-                consistent::load(worker, batches, bucket, cluster).await
+                let manifest = manifest(&new.source).await?;
+                let point = RestorePoint {
+                    manifest: &manifest,
+                    source: &new.source,
+                    until_ms: self.until_ms,
+                };
+                consistent::load(worker, point, bucket, cluster).await
             }
-            (Step::Tables, Some(tables)) => {
+            (Step::NewTables, Some(tables)) => {
                 tables::load(worker, &manifest(&tables.source).await?, tables, self, number).await
             }
             (Step::Range(range), _) => {
@@ -44,7 +49,7 @@ impl Plan {
                 }
                 Ok(())
             }
-            (Step::Hide | Step::Publish | Step::Tables, _) => Err(unknown_job()),
+            (Step::Hide | Step::Publish | Step::NewTables, _) => Err(unknown_job()),
         }
     }
 }

@@ -6,7 +6,7 @@ use torc_core::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::format::manifest::Manifest;
 use crate::format::sealing::random;
-use crate::restore::plan::Plan;
+use crate::restore::plan::RestorePlan;
 
 pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<String>> {
     let unsecured = || Error::Refused("this cluster is not secured, so it can have no users; leave --users out".into());
@@ -15,7 +15,7 @@ pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Stri
     Ok(names.map(|name| name.to_string()).collect())
 }
 
-impl Plan {
+impl RestorePlan {
     /// The changes that are still to be made, in order.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use twox_hash::XxHash3_128;
 use crate::error::Result;
 use crate::format::manifest::{RANGES, SavedRange};
 use crate::save::destination::Destination;
-use crate::task::record_files::{Reader, Writer};
+use crate::task::record_files::{RecordReader, RecordWriter};
 use crate::task::worker::{Worker, options};
 
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
@@ -38,9 +38,9 @@ pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) ->
         next: Some(RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT)),
         last: Vec::new(),
     };
-    let mut records = Writer::new(to.worker, to.folder, to.id);
+    let mut records = RecordWriter::new(to.worker, to.folder, to.id);
     let Some(full) = to.base.and_then(|base| base.bucket(bucket.id.0)?.range(range)) else {
-        let mut hashes = Writer::new(to.worker, to.folder, to.id);
+        let mut hashes = RecordWriter::new(to.worker, to.folder, to.id);
         while let Some(page) = walk.page().await? {
             for (name, record) in page {
                 records.push(&name, Some(&record)).await?;
@@ -53,7 +53,7 @@ pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) ->
             changes: Vec::new(),
         });
     };
-    let mut hashes = Reader::new(to.worker, to.folder, &full.hashes);
+    let mut hashes = RecordReader::new(to.worker, to.folder, &full.hashes);
     while let Some(page) = walk.page().await? {
         for (name, record) in page {
             while let Some((gone, _)) = hashes.next_if(|old| *old < *name).await? {

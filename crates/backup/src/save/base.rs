@@ -11,8 +11,8 @@ use crate::archive::listing::Listing;
 use crate::error::{Error, Result};
 use crate::format::manifest::{Manifest, sum};
 use crate::format::names::folder_of;
-use crate::save::plan::Plan;
-use crate::targets::request::Failure;
+use crate::save::plan::BackupPlan;
+use crate::targets::request::RequestError;
 use crate::task::worker::Worker;
 
 /// Differences of up to this size never call for a full backup. The feed between two backups lets a restore stop at
@@ -25,7 +25,7 @@ const TRIED_AT_ONCE: usize = 8;
 /// The path of its manifest; `None` for a full backup.
 pub(super) async fn choose(
     worker: &Worker,
-    plan: &Plan,
+    plan: &BackupPlan,
     cluster: &Cluster,
     listing: &Listing,
     now_ms: u64,
@@ -76,14 +76,14 @@ async fn check_files(archive: &Archive, base: &Manifest) -> Result<()> {
 
 /// Only a target that gives no verdict on the file is an [`Error::Target`].
 async fn check_readable(archive: &Archive, path: &str) -> Result<()> {
-    archive.store.peek(path).await.map_err(|why| match why {
-        Failure::Other(_) => archive.failed("read", path, &why),
+    archive.client.peek(path).await.map_err(|why| match why {
+        RequestError::Other(_) => archive.failed("read", path, &why),
         _ => Error::damaged(path, format!("can't be read: {why}")),
     })
 }
 
 fn flaw(base: &Manifest, listing: &Listing) -> Option<String> {
-    let listed_bytes = |name: &str| Some(listing.0.get(&format!("{}/{name}", base.folder()))?.0);
+    let listed_bytes = |name: &str| Some(listing.files.get(&format!("{}/{name}", base.folder()))?.bytes);
     if let Some(file) = base.files().find(|file| listed_bytes(&file.name) != Some(file.bytes)) {
         return Some(format!("the file {} is missing or cut short", file.name));
     }

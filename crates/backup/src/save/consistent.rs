@@ -9,13 +9,13 @@ use crate::error::{Error, Result};
 use crate::format::manifest::SavedGroup;
 use crate::save::destination::Destination;
 use crate::task::marks;
-use crate::task::record_files::Writer;
+use crate::task::record_files::RecordWriter;
 use crate::task::worker::refused;
 
 pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
         match copy(to, bucket, feed_ms, Some(base)).await {
-            Err(Error::Lapsed) => {
+            Err(Error::FeedExpired) => {
                 tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
             }
             other => return other,
@@ -28,7 +28,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
         Copier::after(base.last.revision, feed_ms)
     });
-    let [mut pages, mut feed] = [(); 2].map(|()| Writer::new(to.worker, to.folder, to.id));
+    let [mut pages, mut feed] = [(); 2].map(|()| RecordWriter::new(to.worker, to.folder, to.id));
     let mut saved = base.cloned().unwrap_or_default();
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
     loop {

@@ -10,4 +10,7 @@ mod tasks;
 
 pub use crate::error::unknown_job;
 pub use crate::format::names::folder_of;
-pub use plan::Plan;
+pub use plan::BackupPlan;
+#[doc(hidden)]
+#[deprecated = "use `save::BackupPlan`"]
+pub use plan::BackupPlan as Plan;

@@ -9,7 +9,7 @@ use crate::format::manifest::RANGES;
 
 /// What the node that begins a backup decides. All durations are in milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Plan {
+pub struct BackupPlan {
     pub cluster_name: String,
     pub is_full: bool,
     /// The id of the key that encrypts all its files.
@@ -34,7 +34,7 @@ pub(super) enum Step {
     Verify,
 }
 
-impl Plan {
+impl BackupPlan {
     /// Adds the cluster's buckets, and gives the job's tasks.
     pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
         for (bucket, _) in cluster.buckets() {

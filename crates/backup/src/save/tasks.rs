@@ -10,18 +10,18 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, Task};
 
 use crate::error::{Error, Result, unknown_job};
-use crate::format::manifest::{Binary, Content, File, Manifest, RANGES, SavedBucket, SavedGroup, SavedRange};
+use crate::format::manifest::{Binary, Content, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange};
 use crate::format::names::{self, folder_of, number_in};
 use crate::save::destination::Destination;
-use crate::save::plan::{Plan, Step};
+use crate::save::plan::{BackupPlan, Step};
 use crate::save::{available, base, consistent};
 use crate::task::worker::Worker;
 use crate::verify::verify;
 
 /// The result of a copying task.
 #[derive(Serialize, Deserialize)]
-struct Copied {
-    index: File,
+struct CopyResult {
+    index: SavedFile,
     /// Later tasks don't wait for these buckets again.
     missing: Vec<u32>,
 }
@@ -34,7 +34,7 @@ struct Index {
     missing: BTreeMap<u32, String>,
 }
 
-impl Plan {
+impl BackupPlan {
     /// Runs a task of the job, and gives its result. `cluster` is the node's view of this moment.
     ///
     /// # Errors
@@ -85,7 +85,7 @@ impl Plan {
         if to.base.is_none() && !job.tasks.iter().any(|task| task.stage == 1 && task.result.is_some()) {
             to.worker.archive.make_folder(to.folder).await?;
         }
-        let done = job.tasks.iter().filter_map(|task| result::<Copied>(task).ok());
+        let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
         let (missing, mut index) = (Vec::from_iter(done.flat_map(|done| done.missing)), Index::default());
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,
@@ -101,12 +101,14 @@ impl Plan {
             };
             match saved {
                 Ok(()) | Err(Error::Dropped) => {}
-                Err(why @ (Error::Unavailable(_) | Error::Lapsed)) => drop(index.missing.insert(id, why.to_string())),
+                Err(why @ (Error::Unavailable(_) | Error::FeedExpired)) => {
+                    drop(index.missing.insert(id, why.to_string()))
+                }
                 Err(error) => return Err(error),
             }
         }
         let put = (to.worker.archive.clone()).put_file(to.folder.into(), to.id.into(), json(&index).into(), 0);
-        Ok(json(&Copied {
+        Ok(json(&CopyResult {
             index: put.await?,
             missing: index.missing.into_keys().collect(),
         }))
@@ -117,7 +119,7 @@ impl Plan {
         for task in job.tasks.iter().filter(|task| task.stage == 1) {
             let file = archive
                 .clone()
-                .file(to.folder.into(), result::<Copied>(task)?.index)
+                .file(to.folder.into(), result::<CopyResult>(task)?.index)
                 .await?;
             let index: Index = serde_json::from_slice(&file).map_err(|_| unknown_job())?;
             all.groups.extend(index.groups);

@@ -15,7 +15,7 @@ use rustix::process::{getegid, geteuid, getgroups};
 
 use crate::format::names::{self, number_in};
 use crate::format::sealing::{FILE_BYTES_MAX, random};
-use crate::targets::request::{Answer, Entries, Entry, Failure};
+use crate::targets::request::{Entries, Entry, RequestError, RequestResult};
 
 const GROUP_WRITES: u32 = 0o020;
 
@@ -26,7 +26,7 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(crate) fn open(root: &Path) -> Answer<Self> {
+    pub(crate) fn open(root: &Path) -> RequestResult<Self> {
         let mut folder = Self {
             root: root.to_owned(),
             group: None,
@@ -34,18 +34,18 @@ impl Folder {
         match fs::metadata(root) {
             Ok(found) if found.is_dir() => folder.group = (found.mode() & GROUP_WRITES != 0).then(|| found.gid()),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(folder.failure(root, &error)),
-            Ok(_) | Err(_) => return Err(Failure::Missing),
+            Ok(_) | Err(_) => return Err(RequestError::Missing),
         }
         Ok(folder)
     }
 
-    pub(crate) fn clusters(&self) -> Answer<Vec<String>> {
+    pub(crate) fn clusters(&self) -> RequestResult<Vec<String>> {
         let mut all = self.names_in("")?;
         all.retain(|name| names::is_cluster(name));
         Ok(all)
     }
 
-    pub(crate) fn files_of(&self, cluster: &str) -> Answer<Entries> {
+    pub(crate) fn files_of(&self, cluster: &str) -> RequestResult<Entries> {
         let mut found = Entries::default();
         for full in self.names_in(cluster)?.iter().filter(|name| names::is_id(name)) {
             let folder = format!("{cluster}/{full}");
@@ -55,21 +55,21 @@ impl Folder {
             });
             match files {
                 Ok(files) => found.files.extend(files),
-                Err(Failure::Denied(why)) => found.unreadable.push((folder, why)),
+                Err(RequestError::Denied(why)) => found.unreadable.push((folder, why)),
                 Err(failure) => return Err(failure),
             }
         }
         Ok(found)
     }
 
-    pub(crate) fn probes(&self) -> Answer<Vec<Entry>> {
+    pub(crate) fn probes(&self) -> RequestResult<Vec<Entry>> {
         self.entries(self.names_in("")?.into_iter().filter(|name| names::is_probe(name)))
     }
 
-    pub(crate) fn get(&self, path: &str) -> Answer<Bytes> {
+    pub(crate) fn get(&self, path: &str) -> RequestResult<Bytes> {
         let (file, bytes) = self.open_file(path)?;
         if bytes > FILE_BYTES_MAX as u64 {
-            return Err(Failure::TooLarge);
+            return Err(RequestError::TooLarge);
         }
         let mut content = Vec::with_capacity(bytes as usize);
         let read = file.take(bytes).read_to_end(&mut content);
@@ -77,11 +77,11 @@ impl Folder {
         Ok(content.into())
     }
 
-    pub(crate) fn peek(&self, path: &str) -> Answer<()> {
+    pub(crate) fn peek(&self, path: &str) -> RequestResult<()> {
         self.open_file(path).map(drop)
     }
 
-    pub(crate) fn put(&self, path: &str, bytes: &[u8]) -> Answer<()> {
+    pub(crate) fn put(&self, path: &str, bytes: &[u8]) -> RequestResult<()> {
         // Every release leaves a name that ends in `#` and digits out of its backups.
         let staged = self.root.join(format!("{path}#{}", u64::from_le_bytes(random())));
         let folder = self.root.join(names::parent(path));
@@ -97,13 +97,13 @@ impl Folder {
         write().map_err(|error| {
             drop(fs::remove_file(&staged));
             match self.failure(&folder, &error) {
-                Failure::Missing => gone(&folder),
+                RequestError::Missing => gone(&folder),
                 failure => failure,
             }
         })
     }
 
-    pub(crate) fn delete(&self, path: &str) -> Answer<()> {
+    pub(crate) fn delete(&self, path: &str) -> RequestResult<()> {
         let folder = self.root.join(names::parent(path));
         // After a crash, no manifest may be back whose data are gone.
         let make_durable = |()| if path.ends_with(".data") { Ok(()) } else { sync(&folder) };
@@ -112,7 +112,7 @@ impl Folder {
     }
 
     /// Makes a folder and those above it, but never the target itself.
-    pub(crate) fn make(&self, path: &str) -> Answer<()> {
+    pub(crate) fn make(&self, path: &str) -> RequestResult<()> {
         let mut parent = self.root.clone();
         for part in path.split('/') {
             let folder = parent.join(part);
@@ -130,7 +130,7 @@ impl Folder {
         Ok(())
     }
 
-    pub(crate) fn remove_empty(&self, cluster: &str, below_number: u64) -> Answer<()> {
+    pub(crate) fn remove_empty(&self, cluster: &str, below_number: u64) -> RequestResult<()> {
         for name in self.names_in(cluster)? {
             if names::is_id(&name) && number_in(&name) < below_number {
                 // This fails unless it is empty.
@@ -141,20 +141,20 @@ impl Folder {
     }
 
     /// A folder that is missing has none, and neither has a file.
-    fn names_in(&self, path: &str) -> Answer<Vec<String>> {
+    fn names_in(&self, path: &str) -> RequestResult<Vec<String>> {
         let folder = self.root.join(path);
         let names = fs::read_dir(&folder).and_then(|entries| {
             let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
             names.collect::<io::Result<Vec<_>>>()
         });
         match names.map_err(|error| self.failure(&folder, &error)) {
-            Err(Failure::Missing) => Ok(Vec::new()),
+            Err(RequestError::Missing) => Ok(Vec::new()),
             other => other,
         }
     }
 
     /// Links are followed. What is no file, or was deleted meanwhile, is left out.
-    fn entries(&self, paths: impl Iterator<Item = String>) -> Answer<Vec<Entry>> {
+    fn entries(&self, paths: impl Iterator<Item = String>) -> RequestResult<Vec<Entry>> {
         let mut entries = Vec::new();
         for path in paths {
             match self.metadata(&path) {
@@ -163,21 +163,21 @@ impl Folder {
                     bytes: found.len(),
                     modified_ms: (found.mtime().max(0) as u64).saturating_mul(1_000),
                 }),
-                Err(Failure::Missing) => {}
+                Err(RequestError::Missing) => {}
                 Err(failure) => return Err(failure),
             }
         }
         Ok(entries)
     }
 
-    fn metadata(&self, path: &str) -> Answer<Metadata> {
+    fn metadata(&self, path: &str) -> RequestResult<Metadata> {
         let path = self.root.join(path);
         let found = fs::metadata(&path).map_err(|error| self.failure(&path, &error))?;
-        found.is_file().then_some(found).ok_or(Failure::Missing)
+        found.is_file().then_some(found).ok_or(RequestError::Missing)
     }
 
     /// The file and its size. It looks first, since opening a pipe would wait for ever.
-    fn open_file(&self, path: &str) -> Answer<(File, u64)> {
+    fn open_file(&self, path: &str) -> RequestResult<(File, u64)> {
         self.metadata(path)?;
         let path = self.root.join(path);
         let opened = File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
@@ -202,21 +202,21 @@ impl Folder {
     }
 
     /// `path` is the file or folder whose rights have counted.
-    fn failure(&self, path: &Path, error: &io::Error) -> Failure {
+    fn failure(&self, path: &Path, error: &io::Error) -> RequestError {
         let is_loop = error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error());
         match error.kind() {
             ErrorKind::NotFound | ErrorKind::NotADirectory if !self.root.is_dir() => gone(&self.root),
-            ErrorKind::NotFound | ErrorKind::NotADirectory => Failure::Missing,
-            _ if is_loop => Failure::Missing,
-            ErrorKind::PermissionDenied => Failure::Denied(format!("{error}: {}", self.accounts(path))),
-            ErrorKind::ReadOnlyFilesystem => Failure::Other(format!(
+            ErrorKind::NotFound | ErrorKind::NotADirectory => RequestError::Missing,
+            _ if is_loop => RequestError::Missing,
+            ErrorKind::PermissionDenied => RequestError::Denied(format!("{error}: {}", self.accounts(path))),
+            ErrorKind::ReadOnlyFilesystem => RequestError::Other(format!(
                 "{error}; mount it for writing. Under systemd it must be in `ReadWritePaths=`, where `torc setup \
                  --backup-to` puts it"
             )),
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-                Failure::Other(format!("{error}; make room there, or lower `backup.keep_days`"))
+                RequestError::Other(format!("{error}; make room there, or lower `backup.keep_days`"))
             }
-            _ => Failure::Other(error.to_string()),
+            _ => RequestError::Other(error.to_string()),
         }
     }
 
@@ -244,8 +244,8 @@ impl Folder {
     }
 }
 
-fn gone(folder: &Path) -> Failure {
-    Failure::Other(format!(
+fn gone(folder: &Path) -> RequestError {
+    RequestError::Other(format!(
         "the folder {} has gone, or is missing at this node; mount the same folder at every node",
         folder.display()
     ))

@@ -21,7 +21,7 @@ pub(crate) struct Entries {
 
 /// Why a request has failed. A text ends with the remedy, if one is known.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum RequestError {
     #[error("it is missing")]
     Missing,
     /// The file is listed, but in a storage class that can't be read.
@@ -36,9 +36,9 @@ pub(crate) enum Failure {
     Other(String),
 }
 
-pub(crate) type Answer<T> = Result<T, Failure>;
+pub(crate) type RequestResult<T> = Result<T, RequestError>;
 
-pub(crate) async fn within<T>(time_max: Duration, request: impl Future<Output = T>) -> Answer<T> {
+pub(crate) async fn within<T>(time_max: Duration, request: impl Future<Output = T>) -> RequestResult<T> {
     let answer = tokio::time::timeout(time_max, request).await;
-    answer.map_err(|_| Failure::Other(format!("no answer in {} s", time_max.as_secs())))
+    answer.map_err(|_| RequestError::Other(format!("no answer in {} s", time_max.as_secs())))
 }

@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 use torc_txn::feed::{Write, put_write, take_write};
 
 use crate::error::{Error, Result};
-use crate::format::manifest::File;
+use crate::format::manifest::SavedFile;
 use crate::task::worker::Worker;
 
 /// A file ends after so many bytes. A task holds a few of them in memory.
@@ -16,26 +16,26 @@ const FILE_BYTES: usize = 8 << 20;
 const RECORDS_MAX: u64 = FILE_BYTES as u64 / 8;
 const UPLOADS_MAX: usize = 2;
 
-pub(crate) struct Writer<'a> {
+pub(crate) struct RecordWriter<'a> {
     worker: &'a Worker,
     folder: &'a str,
     id: &'a str,
     content: Vec<u8>,
     records: u64,
-    uploads: VecDeque<JoinHandle<Result<File>>>,
-    files: Vec<File>,
+    uploads: VecDeque<JoinHandle<Result<SavedFile>>>,
+    files: Vec<SavedFile>,
 }
 
-pub(crate) struct Reader<'a> {
+pub(crate) struct RecordReader<'a> {
     worker: &'a Worker,
     folder: &'a str,
     /// The first one is being fetched, once one has been read.
-    files: &'a [File],
+    files: &'a [SavedFile],
     download: Option<JoinHandle<Result<bytes::Bytes>>>,
     records: VecDeque<Write>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> RecordWriter<'a> {
     pub(crate) fn new(worker: &'a Worker, folder: &'a str, id: &'a str) -> Self {
         Self {
             worker,
@@ -57,7 +57,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(crate) async fn finish(mut self) -> Result<Vec<File>> {
+    pub(crate) async fn finish(mut self) -> Result<Vec<SavedFile>> {
         self.upload(0).await.map(|()| self.files)
     }
 
@@ -79,8 +79,8 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(worker: &'a Worker, folder: &'a str, files: &'a [File]) -> Self {
+impl<'a> RecordReader<'a> {
+    pub(crate) fn new(worker: &'a Worker, folder: &'a str, files: &'a [SavedFile]) -> Self {
         Self {
             worker,
             folder,
@@ -100,7 +100,7 @@ impl<'a> Reader<'a> {
             && let Some((file, rest)) = self.files.split_first()
         {
             let (archive, folder) = (&self.worker.archive, self.folder);
-            let fetch = |file: &File| tokio::spawn(archive.clone().file(folder.into(), file.clone()));
+            let fetch = |file: &SavedFile| tokio::spawn(archive.clone().file(folder.into(), file.clone()));
             let download = self.download.take().unwrap_or_else(|| fetch(file));
             (self.download, self.files) = (rest.first().map(fetch), rest);
             let content = download.await.expect("it does not panic")?;

@@ -20,7 +20,7 @@ use crate::task::clock::Clock;
 const RECORD_BYTES: u64 = 100;
 /// A task that has waited for something makes up for no more than this.
 const BURST: Duration = Duration::from_millis(20);
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: u32 = 10_000;
 /// A job that writes and is at least so long loads records. A mark writes too, and must not wait.
 const LOAD_BYTES_MIN: usize = 1 << 10;
@@ -89,7 +89,7 @@ impl Worker {
 
     /// Repeats a command, which must be safe to repeat, until it is done.
     pub(crate) async fn run(&self, command: &Command) -> Result<Outcome> {
-        let give_up_at = Instant::now() + self.archive.patience;
+        let give_up_at = Instant::now() + self.archive.timeout;
         loop {
             let (sender, outcome) = oneshot::channel();
             drop(self.node.send((command.clone(), sender)));
@@ -110,10 +110,10 @@ impl Worker {
                 other => return Err(Error::Refused(format!("a record was refused: {other:?}"))),
             };
             if Instant::now() >= give_up_at {
-                let waited = self.archive.patience.as_secs();
+                let waited = self.archive.timeout.as_secs();
                 return Err(Error::Unavailable(format!("no answer for {waited} s: {why}")));
             }
-            sleep(AGAIN_AFTER).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -127,11 +127,11 @@ impl Worker {
 
     /// The same for a call of the feed, until the leader has not refused it.
     pub(crate) async fn call_feed(&self, bucket: BucketId, job: Job) -> Result<Replies> {
-        let give_up_at = Instant::now() + self.archive.patience;
+        let give_up_at = Instant::now() + self.archive.timeout;
         loop {
             let replies = self.call(bucket, job.clone()).await?;
             match Refusal::check(&replies) {
-                Err(Refusal::Unreadable) if Instant::now() < give_up_at => sleep(AGAIN_AFTER).await,
+                Err(Refusal::Unreadable) if Instant::now() < give_up_at => sleep(RETRY_PAUSE).await,
                 checked => return checked.map(|()| replies).map_err(refused),
             }
         }
@@ -157,7 +157,7 @@ fn call(bucket: BucketId, job: Job, is_bulk: bool) -> Command {
 
 pub(crate) fn refused(refusal: Refusal) -> Error {
     match refusal {
-        Refusal::TooOld { .. } | Refusal::TooNew { .. } => Error::Lapsed,
+        Refusal::TooOld { .. } | Refusal::TooNew { .. } => Error::FeedExpired,
         Refusal::DiskFull => Error::Refused("a node's disk is full; free some space, or add a node".into()),
         Refusal::Unreadable => Error::Unavailable("its leader can't read a record".into()),
         Refusal::Malformed => Error::Unavailable("a record is damaged, or of a later release".into()),

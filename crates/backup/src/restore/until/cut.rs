@@ -6,7 +6,7 @@ use torc_txn::feed::{Call, Mark, Record};
 use crate::error::{Error, Result};
 use crate::format::manifest::{SavedGroup, SavedMark};
 use crate::restore::feed::{LiveFeed, SavedFeed};
-use crate::restore::source::Wanted;
+use crate::restore::source::RestorePoint;
 use crate::restore::until::offsets::Outside;
 use crate::restore::until::split::SplitCut;
 use crate::restore::until::whole::{Timeline, WholeCut};
@@ -22,10 +22,12 @@ pub(in crate::restore) enum Cut {
 
 impl Cut {
     /// `None` if no moment is wanted. It may read the whole feed.
-    pub(in crate::restore) async fn find(
-        worker: &Worker,
-        (manifest, source, until_ms): Wanted<'_>,
-    ) -> Result<Option<Self>> {
+    pub(in crate::restore) async fn find(worker: &Worker, point: RestorePoint<'_>) -> Result<Option<Self>> {
+        let RestorePoint {
+            manifest,
+            source,
+            until_ms,
+        } = point;
         let Some(until_ms) = until_ms else { return Ok(None) };
         let (saved, folder) = (source.saved(manifest)?, manifest.folder());
         let mut last = saved.last.clone();

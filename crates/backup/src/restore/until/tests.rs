@@ -111,7 +111,7 @@ fn a_clock_that_is_behind_now_takes_moments_by_the_right_one_and_by_itself() {
 }
 
 #[test]
-fn the_time_of_the_pool_decides_while_its_dates_are_held() {
+fn the_time_of_the_tables_bucket_decides_while_its_dates_are_held() {
     let records = [1, 2, 3].map(|revision| record(revision, 0, 10 * revision, RIGHT + DAY));
     let loaded = [5, 15, 35].map(|time| loaded_of(&held(0, 0), &records, &held(3, 40), RIGHT + time));
     assert_eq!(loaded, [0, 1, 3].map(Ok));

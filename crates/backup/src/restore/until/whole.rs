@@ -36,8 +36,10 @@ pub(in crate::restore) struct WholeCut {
 /// A record or a mark with a date of its own.
 #[derive(Clone, Copy)]
 struct Reading {
-    /// The last revision that is no later, and the first that is no earlier.
-    revisions: [u64; 2],
+    /// The last revision that is no later than this reading.
+    revision_before: u64,
+    /// The first revision that is no earlier than this reading.
+    revision_after: u64,
     time_ms: u64,
     date_ms: u64,
 }
@@ -53,7 +55,8 @@ struct Run {
 impl Reading {
     fn of_mark(mark: &SavedMark) -> Self {
         Self {
-            revisions: [mark.revision, mark.revision.saturating_add(1)],
+            revision_before: mark.revision,
+            revision_after: mark.revision.saturating_add(1),
             time_ms: mark.time_ms,
             date_ms: mark.date_ms(),
         }
@@ -89,7 +92,8 @@ impl Timeline {
         if revision > self.first_revision && record.wall_ms != self.last_wall_ms {
             self.last_wall_ms = record.wall_ms;
             self.add(Reading {
-                revisions: [revision; 2],
+                revision_before: revision,
+                revision_after: revision,
                 time_ms: record.time_ms,
                 date_ms: record.wall_ms,
             });
@@ -108,8 +112,8 @@ impl Timeline {
     }
 
     fn add(&mut self, reading: Reading) {
-        let goes_on = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
-        if !self.runs.last().is_some_and(goes_on) && self.runs.len() < RUNS_MAX {
+        let is_continued = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
+        if !self.runs.last().is_some_and(is_continued) && self.runs.len() < RUNS_MAX {
             self.runs.push(Run {
                 first: reading,
                 last: reading,
@@ -138,8 +142,8 @@ impl Timeline {
         if let Some(at) = holding.min_by_key(|at| self.runs[*at].offset().abs_diff(latest)) {
             let (run, cut) = (&self.runs[at], self.cut_in(at, self.runs[at].offset()));
             return Ok(WholeCut {
-                early_to: run.early.map_or(cut.early_to, |early| early.revisions[0]),
-                late_from: run.late.map_or(cut.late_from, |late| late.revisions[1]),
+                early_to: run.early.map_or(cut.early_to, |early| early.revision_before),
+                late_from: run.late.map_or(cut.late_from, |late| late.revision_after),
                 ..cut
             });
         }
@@ -153,7 +157,7 @@ impl Timeline {
         }
         // The group was down at the moment.
         let cut = self.cut_in(at, offset(self.until_ms, self.start_ms(at)));
-        let late_from = self.runs[at].first.revisions[1];
+        let late_from = self.runs[at].first.revision_after;
         Ok(WholeCut { late_from, ..cut })
     }
 
@@ -180,8 +184,8 @@ impl Timeline {
     fn cut_in(&self, at: usize, offset: i128) -> WholeCut {
         WholeCut {
             until_ms: self.until_ms,
-            early_to: self.before(at).revisions[0],
-            late_from: self.runs.get(at + 1).map_or(u64::MAX, |next| next.first.revisions[1]),
+            early_to: self.before(at).revision_before,
+            late_from: self.runs.get(at + 1).map_or(u64::MAX, |next| next.first.revision_after),
             offset,
         }
     }

@@ -10,7 +10,7 @@ use object_store::{GetOptions, ListResult, ObjectMeta, ObjectStore, ObjectStoreE
 use torc_core::access::Secret;
 
 use crate::format::names;
-use crate::targets::request::{Answer, Entries, Entry, Failure, within};
+use crate::targets::request::{Entries, Entry, RequestError, RequestResult, within};
 use crate::targets::s3::connector::Connector;
 use crate::targets::s3::proxy::Proxies;
 use crate::targets::s3::retry::Retrying;
@@ -18,7 +18,7 @@ use crate::targets::s3::variables::{self, Variables};
 use crate::targets::settings::{Credentials, Target};
 
 /// Of what the library and the server say in an error.
-const SAID_CHARS_MAX: usize = 900;
+const MESSAGE_CHARS_MAX: usize = 900;
 
 /// S3's error codes, and what cures them.
 const REMEDIES: [(&[&str], &str); 6] = [
@@ -44,19 +44,19 @@ const REMEDIES: [(&[&str], &str); 6] = [
     ),
 ];
 
-pub(crate) struct Bucket {
+pub(crate) struct S3Bucket {
     s3: AmazonS3,
     /// Empty, or with a slash at its end.
     prefix: String,
     time_max: Duration,
 }
 
-impl Bucket {
+impl S3Bucket {
     /// No connection is made yet.
     pub(crate) fn open(
         target: &Target,
         variables: &Variables,
-        patience: Duration,
+        timeout: Duration,
         time_max: Duration,
     ) -> Result<Self, String> {
         let Target::S3 {
@@ -91,7 +91,7 @@ impl Bucket {
             ..RetryConfig::default()
         };
         let builder = (builder.with_bucket_name(bucket).with_region(region))
-            .with_http_connector(Retrying::new(connector, patience))
+            .with_http_connector(Retrying::new(connector, timeout))
             .with_retry(no_retries)
             // Object Lock takes no file without a checksum.
             .with_checksum_algorithm(Checksum::SHA256)
@@ -105,7 +105,7 @@ impl Bucket {
         })
     }
 
-    pub(crate) async fn clusters(&self) -> Answer<Vec<String>> {
+    pub(crate) async fn clusters(&self) -> RequestResult<Vec<String>> {
         let mut clusters = Vec::new();
         let take = |page: ListResult| {
             let files = page.objects.into_iter().map(|file| file.location);
@@ -120,7 +120,7 @@ impl Bucket {
         Ok(clusters)
     }
 
-    pub(crate) async fn files_of(&self, cluster: &str) -> Answer<Entries> {
+    pub(crate) async fn files_of(&self, cluster: &str) -> RequestResult<Entries> {
         let mut found = Entries::default();
         let take = |page: ListResult| {
             let files = page.objects.iter().map(|file| self.entry(file));
@@ -130,44 +130,51 @@ impl Bucket {
         Ok(found)
     }
 
-    pub(crate) async fn probes(&self) -> Answer<Vec<Entry>> {
+    pub(crate) async fn probes(&self) -> RequestResult<Vec<Entry>> {
         let page = self.page(names::PROBE_PREFIX, Some("/"), None).await?.result;
         let files = page.objects.iter().map(|file| self.entry(file));
         Ok(files.filter(|file| names::is_probe(&file.path)).collect())
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer<Bytes> {
+    pub(crate) async fn get(&self, path: &str) -> RequestResult<Bytes> {
         self.ask(async { self.s3.get(&self.key(path)).await?.bytes().await })
             .await
     }
 
     /// Reads one byte. HEAD would not do: it succeeds for an archived file.
-    pub(crate) async fn peek(&self, path: &str) -> Answer<()> {
+    pub(crate) async fn peek(&self, path: &str) -> RequestResult<()> {
         let first_byte = GetOptions::new().with_range(Some(0..1));
         match self.ask(self.s3.get_opts(&self.key(path), first_byte)).await {
             // The server has sent the whole file.
-            Err(Failure::Other(why)) if why.contains("non-partial response") => Ok(()),
+            Err(RequestError::Other(why)) if why.contains("non-partial response") => Ok(()),
             other => other.map(drop),
         }
     }
 
-    pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> Answer<()> {
+    pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> RequestResult<()> {
         self.ask(self.s3.put(&self.key(path), bytes.into())).await.map(drop)
     }
 
-    pub(crate) async fn delete(&self, path: &str) -> Answer<()> {
+    pub(crate) async fn delete(&self, path: &str) -> RequestResult<()> {
         self.ask(self.s3.delete(&self.key(path))).await
     }
 
     /// Hands over each page. Nothing is assumed of the order of keys.
-    async fn list(&self, below: &str, delimiter: Option<&'static str>, mut take: impl FnMut(ListResult)) -> Answer<()> {
+    async fn list(
+        &self,
+        below: &str,
+        delimiter: Option<&'static str>,
+        mut take: impl FnMut(ListResult),
+    ) -> RequestResult<()> {
         let mut token = None;
         loop {
             let page = self.page(below, delimiter, token.clone()).await?;
             take(page.result);
             match page.page_token {
                 None => return Ok(()),
-                next if next == token => return Err(Failure::Other("the server repeats a page of the list".into())),
+                next if next == token => {
+                    return Err(RequestError::Other("the server repeats a page of the list".into()));
+                }
                 next => token = next,
             }
         }
@@ -178,7 +185,7 @@ impl Bucket {
         below: &str,
         delimiter: Option<&'static str>,
         page_token: Option<String>,
-    ) -> Answer<PaginatedListResult> {
+    ) -> RequestResult<PaginatedListResult> {
         let prefix = Some(format!("{}{below}", self.prefix)).filter(|prefix| !prefix.is_empty());
         let options = PaginatedListOptions {
             delimiter: delimiter.map(Into::into),
@@ -186,7 +193,7 @@ impl Bucket {
             ..PaginatedListOptions::default()
         };
         match self.ask(self.s3.list_paginated(prefix.as_deref(), options)).await {
-            Err(Failure::Missing) => Err(Failure::Other(
+            Err(RequestError::Missing) => Err(RequestError::Other(
                 "the server says 404 Not Found; check `backup.endpoint`, and the bucket in `backup.to`".into(),
             )),
             other => other,
@@ -210,28 +217,28 @@ impl Bucket {
         }
     }
 
-    async fn ask<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Answer<T> {
+    async fn ask<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> RequestResult<T> {
         within(self.time_max, request).await?.map_err(|error| failure(&error))
     }
 }
 
-fn failure(error: &object_store::Error) -> Failure {
+fn failure(error: &object_store::Error) -> RequestError {
     // After its message, S3 repeats parts of the request, such as the session token.
     let text = error.to_string();
     let end = ["</Message>", "</Code>"]
         .iter()
         .find_map(|tag| Some(text.find(tag)? + tag.len()));
-    let said = text[..end.unwrap_or(text.len())].chars().take(SAID_CHARS_MAX);
-    let mut said = String::from_iter(said.map(|c| if c.is_control() { ' ' } else { c }));
+    let message = text[..end.unwrap_or(text.len())].chars().take(MESSAGE_CHARS_MAX);
+    let mut message = String::from_iter(message.map(|c| if c.is_control() { ' ' } else { c }));
     let has_code = |code: &&str| text.contains(&format!("<Code>{code}</Code>"));
     if let Some((_, remedy)) = REMEDIES.iter().find(|(codes, _)| codes.iter().any(has_code)) {
-        said = format!("{said}; {remedy}");
+        message = format!("{message}; {remedy}");
     }
     match error {
-        _ if has_code(&"InvalidObjectState") => Failure::Archived,
-        object_store::Error::NotFound { .. } if !has_code(&"NoSuchBucket") => Failure::Missing,
-        object_store::Error::PermissionDenied { .. } => Failure::Denied(said),
-        _ if has_code(&"AccessDenied") => Failure::Denied(said),
-        _ => Failure::Other(said),
+        _ if has_code(&"InvalidObjectState") => RequestError::Archived,
+        object_store::Error::NotFound { .. } if !has_code(&"NoSuchBucket") => RequestError::Missing,
+        object_store::Error::PermissionDenied { .. } => RequestError::Denied(message),
+        _ if has_code(&"AccessDenied") => RequestError::Denied(message),
+        _ => RequestError::Other(message),
     }
 }

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::format::sealing::FILE_BYTES_MAX;
-use crate::targets::s3::proxy::{Proxies, Proxy, place_of};
-use crate::targets::s3::silence::Watched;
+use crate::targets::s3::proxy::{Address, Proxies, Proxy, address_of};
+use crate::targets::s3::silence::IdleTimeoutStream;
 
 /// For each address of a host.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
@@ -77,13 +77,13 @@ impl Connector {
     }
 
     async fn connect(&self, uri: &Uri, silence_max: Duration) -> Result<Box<dyn Stream>, Fault> {
-        let (host, port) = place_of(uri);
+        let Address { host, port } = address_of(uri);
         let mut why = format!("{host} has no address");
         for address in lookup_host((&*host, port)).await.map_err(|error| transient(&error))? {
             match timeout(CONNECT_TIME_MAX.min(silence_max), TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => {
                     stream.set_nodelay(true).map_err(|error| transient(&error))?;
-                    let stream = Box::new(Watched::new(stream, silence_max));
+                    let stream = Box::new(IdleTimeoutStream::new(stream, silence_max));
                     return match uri.scheme_str() {
                         Some("https") => self.secure(stream, uri).await,
                         _ => Ok(stream),
@@ -99,7 +99,7 @@ impl Connector {
     async fn secure(&self, stream: Box<dyn Stream>, uri: &Uri) -> Result<Box<dyn Stream>, Fault> {
         let no_roots = || permanent(format!("the system has no root certificates; install them, or {TRUST}"));
         let tls = TlsConnector::from(self.tls.clone().ok_or_else(no_roots)?);
-        let name = ServerName::try_from(place_of(uri).0).map_err(permanent)?;
+        let name = ServerName::try_from(address_of(uri).host).map_err(permanent)?;
         match tls.connect(name, stream).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => Err(handshake_fault(&error)),
@@ -110,7 +110,7 @@ impl Connector {
 impl Fault {
     /// Says that it was met at a proxy.
     fn of(self, proxy: &Proxy) -> Self {
-        let (host, port) = place_of(&proxy.uri);
+        let Address { host, port } = address_of(&proxy.uri);
         let told = |why| format!("at the proxy {host}:{port}: {why}");
         match self {
             Self::Transient(why) => Self::Transient(told(why)),
@@ -121,8 +121,8 @@ impl Fault {
 
 /// Has a proxy connect to the host of `uri` (RFC 9110, 9.3.6).
 async fn tunnel(stream: Box<dyn Stream>, proxy: &Proxy, uri: &Uri) -> Result<Box<dyn Stream>, Fault> {
-    let place = format!("{}:{}", uri.host().unwrap_or_default(), place_of(uri).1);
-    let mut request = Request::connect(&place).header(HOST, &place);
+    let authority = format!("{}:{}", uri.host().unwrap_or_default(), address_of(uri).port);
+    let mut request = Request::connect(&authority).header(HOST, &authority);
     if let Some(value) = &proxy.authorization {
         request = request.header(PROXY_AUTHORIZATION, value);
     }
@@ -133,7 +133,7 @@ async fn tunnel(stream: Box<dyn Stream>, proxy: &Proxy, uri: &Uri) -> Result<Box
     let opened = async move {
         let answer = sender.send_request(request).await.map_err(|error| transient(&error))?;
         let status = answer.status();
-        let refusal = format!("it answers {status} when asked for {place}");
+        let refusal = format!("it answers {status} when asked for {authority}");
         if is_transient(status) {
             return Err(Fault::Transient(refusal));
         } else if !status.is_success() {

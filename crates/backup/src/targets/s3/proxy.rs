@@ -44,8 +44,8 @@ impl Proxies {
     /// # Errors
     /// The variable of the proxy that it should take can't be used.
     pub(super) fn choose(&self, uri: &Uri) -> Result<Option<&Proxy>, String> {
-        let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| place_of(endpoint) == place_of(uri));
-        let (host, port) = place_of(uri);
+        let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| address_of(endpoint) == address_of(uri));
+        let Address { host, port } = address_of(uri);
         // Plain text for this machine must not leave it.
         let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let proxy = match uri.scheme_str() {
@@ -68,8 +68,8 @@ impl Proxies {
 impl Proxy {
     fn parse(url: &str) -> Option<Self> {
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let (user, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let uri: Uri = format!("{}://{place}", scheme.to_ascii_lowercase()).parse().ok()?;
+        let (user, authority) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let uri: Uri = format!("{}://{authority}", scheme.to_ascii_lowercase()).parse().ok()?;
         // `USER:PASSWORD` alone would pass for a host and a port, and errors name those.
         let has_bad_port = uri.port().is_none() && uri.authority()?.as_str() != uri.host()?;
         if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host()?.is_empty() || has_bad_port {
@@ -97,11 +97,20 @@ pub(crate) fn read_untrusted(text: &str) {
     }
 }
 
-/// The host, in lower case and without brackets, and the port.
-pub(super) fn place_of(uri: &Uri) -> (String, u16) {
+#[derive(PartialEq, Eq)]
+pub(super) struct Address {
+    /// In lower case, and without the brackets of an IPv6 address.
+    pub host: String,
+    pub port: u16,
+}
+
+pub(super) fn address_of(uri: &Uri) -> Address {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let usual_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
-    (host.to_ascii_lowercase(), uri.port_u16().unwrap_or(usual_port))
+    Address {
+        host: host.to_ascii_lowercase(),
+        port: uri.port_u16().unwrap_or(usual_port),
+    }
 }
 
 /// An exception is `*`, a network, or an address or a domain with an optional port.
@@ -133,7 +142,7 @@ mod tests {
     fn chosen(words: &str, url: &str) -> Result<Option<String>, String> {
         let proxies = Proxies::new(&Variables::from_words(words), Some("http://s3.test:9000"));
         let proxy = proxies.choose(&url.parse().expect("a URL"))?;
-        Ok(proxy.map(|proxy| place_of(&proxy.uri).0))
+        Ok(proxy.map(|proxy| address_of(&proxy.uri).host))
     }
 
     #[test]

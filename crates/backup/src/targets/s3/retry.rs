@@ -33,13 +33,13 @@ pub(super) struct Retrying {
 }
 
 impl Retrying {
-    pub(super) fn new(connector: Connector, patience: Duration) -> Self {
-        let outage_max = patience.min(OUTAGE_MAX);
+    pub(super) fn new(connector: Connector, timeout: Duration) -> Self {
+        let outage_max = timeout.min(OUTAGE_MAX);
         Self { connector, outage_max }
     }
 
     /// The last answer, which may be a refusal.
-    async fn insist(&self, request: &HttpRequest) -> Result<Response<Bytes>, String> {
+    async fn send_with_retries(&self, request: &HttpRequest) -> Result<Response<Bytes>, String> {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let mut silence = FIRST_SILENCE.min(self.outage_max / 3);
         loop {
@@ -48,7 +48,7 @@ impl Retrying {
             let attempt = timeout(self.outage_max, self.connector.send(request.clone(), silence)).await;
             let late = |_| Err(Fault::Transient(format!("no answer in {:.0?}", self.outage_max)));
             let why = match attempt.unwrap_or_else(late) {
-                Ok(answer) if is_last || !may_pass(&answer) => return Ok(answer),
+                Ok(answer) if is_last || !is_worth_retrying(&answer) => return Ok(answer),
                 Ok(answer) => answer.status().to_string(),
                 Err(Fault::Transient(why)) if !is_last => why,
                 Err(Fault::Transient(why) | Fault::Permanent(why)) => return Err(why),
@@ -65,7 +65,7 @@ impl Retrying {
     }
 
     async fn answer(&self, request: &HttpRequest) -> Result<HttpResponse, String> {
-        let (mut head, mut body) = self.insist(request).await?.into_parts();
+        let (mut head, mut body) = self.send_with_retries(request).await?.into_parts();
         let region = head.headers.get("x-amz-bucket-region");
         if let Some(region) = region.filter(|_| head.status.is_redirection()) {
             return Err(format!(
@@ -96,7 +96,7 @@ impl HttpService for Retrying {
     }
 }
 
-fn may_pass(answer: &Response<Bytes>) -> bool {
+fn is_worth_retrying(answer: &Response<Bytes>) -> bool {
     let has_code = |code: &&str| String::from_utf8_lossy(answer.body()).contains(&format!("<Code>{code}</Code>"));
     is_transient(answer.status()) || (answer.status().is_client_error() && TRANSIENT_CODES.iter().any(has_code))
 }
