@@ -16,13 +16,13 @@ pub enum Error {
     /// A bucket was dropped meanwhile.
     #[error("a bucket was dropped meanwhile")]
     Dropped,
-    /// The change feed no longer has all that is needed.
+    /// The change feed no longer has all changes since the backup.
     #[error(
         "the change feed no longer reaches back to the backup: it is kept for `feed_seconds`, and neither on a full \
          disk nor over a rescue"
     )]
     FeedExpired,
-    /// What was asked for can't be done. It says what to do instead.
+    /// The request can't be carried out. The text says what to do instead.
     #[error("{0}")]
     Refused(String),
 }

@@ -1,4 +1,4 @@
-//! The envelope of files, manifests, retention and the pace. Process tests have the rest.
+//! Tests of the files' envelope, of retention and of the rate limit. The server's process tests cover the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,8 @@ fn a_file_that_unpacks_beyond_the_limit_is_refused() {
     assert!(bomb.len() < 100_000 && keys(&[]).open("a", &bomb).is_err());
 }
 
-/// Full backups of the cluster `c`: number, day, and whether it is verified.
+/// The folders that retention deletes. `fulls` are the full backups of the cluster `c`: number, day, and whether it is
+/// verified.
 fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Vec<String> {
     let mut listing = Listing::default();
     for (number, day, is_verified) in fulls {

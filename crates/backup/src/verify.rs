@@ -13,14 +13,15 @@ use crate::format::sealing::random;
 use crate::task::record_files::RecordReader;
 use crate::task::worker::Worker;
 
-/// A new backup reads about so much of the earlier files that it needs, which are all of them if they are small.
+/// Verifying a new backup also reads about this much of the earlier files that it builds on: all of them, if they are
+/// small.
 const SAMPLE_BYTES: u64 = 64 << 20;
-/// A restore sends a record to its replicas in one frame, with its name.
+/// The largest record that can be restored: it is sent to its replicas in one frame, together with its name.
 const RECORD_BYTES_MAX: usize = FRAME_BYTES_MAX - (64 << 10);
 
 type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
 
-/// With `only_own`, the files of earlier backups are only sampled.
+/// Verifies a backup. With `only_own`, the files of the earlier backups that it builds on are only sampled.
 ///
 /// # Errors
 /// The first flaw, with the name of its file.
@@ -78,7 +79,7 @@ async fn check(mut reader: RecordReader<'_>, bucket: &Bucket, is_valid: Check, w
     Ok(())
 }
 
-/// Files in a row, from a random one on.
+/// Consecutive files of about `SAMPLE_BYTES` in all, beginning at a random one.
 fn sample(mut files: Vec<&SavedFile>) -> Vec<SavedFile> {
     let start = usize::from_le_bytes(random()) % files.len().max(1);
     files.rotate_left(start);

@@ -1,4 +1,4 @@
-//! The backups at a target: writing, reading and listing their files.
+//! [`Archive`]: writes, reads and lists the files of backups, and turns a target's failures into errors for users.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// It waits for the target, and tasks wait for a bucket, for up to `timeout`.
+    /// Opens the archive at a target. `timeout` is how long requests to S3 are retried, and how long tasks wait for a
+    /// bucket that does not answer.
     ///
     /// # Errors
     /// The folder is not there, or the settings for S3 can't be used. No connection is made yet.
@@ -36,7 +37,8 @@ impl Archive {
         })
     }
 
-    /// The files of all clusters. A folder that this node may not list stops it only if no other has a backup.
+    /// Lists the files of all clusters. A folder that this node may not list is an error only if no other folder has a
+    /// backup.
     ///
     /// # Errors
     /// [`Error::Target`].
@@ -71,7 +73,7 @@ impl Archive {
     /// [`Error::Target`].
     pub async fn locate(&self, cluster: &str, id: &str, known: Option<&str>) -> Result<Option<String>> {
         if let Some(path) = known.filter(|path| path.ends_with(&format!("/{id}.manifest"))) {
-            // A manifest may have megabytes, and the mark beside it is empty.
+            // Check the `.verified` marker, which is tiny, rather than the manifest, which may have megabytes.
             let mark = path.replace(".manifest", ".verified");
             return match self.client.get(&mark).await {
                 Ok(_) | Err(RequestError::Archived) => Ok(Some(path.into())),
@@ -83,11 +85,11 @@ impl Archive {
         Ok(all.into_iter().find(|found| found.id == id).map(|found| found.path))
     }
 
-    /// With a key, one that is not encrypted is refused unless `takes_plain`: whoever can write to the target could
-    /// have planted it.
+    /// Reads a manifest. If a key is configured, an unencrypted manifest is refused unless `takes_plain` is set, since
+    /// anyone who can write to the target could have planted it.
     ///
     /// # Errors
-    /// Why it can't be read.
+    /// The manifest is missing, damaged or refused, or the target does not answer.
     pub async fn manifest(&self, path: &str, takes_plain: bool) -> Result<Manifest> {
         let Unsealed { content, is_encrypted } = self.keys.open(path, &self.get(path).await?)?;
         if !is_encrypted && !takes_plain && self.keys.id().is_some() {
@@ -133,7 +135,7 @@ impl Archive {
         })
     }
 
-    /// The content of a file, if it is the one that the manifest means.
+    /// Reads a file of a backup, checks its size and SHA-256 against the manifest's, and returns its content.
     pub(crate) async fn file(self, folder: String, file: SavedFile) -> Result<Bytes> {
         let path = format!("{folder}/{}", file.name);
         let sealed = self.get(&path).await?;
@@ -150,7 +152,7 @@ impl Archive {
         .await
     }
 
-    /// Files can be written only into a folder that this has made.
+    /// Creates a folder. This must precede writing into it, because `put` creates no folders.
     pub(crate) async fn make_folder(&self, path: &str) -> Result<()> {
         let made = self.client.make_folder(path).await;
         made.map_err(|why| self.failed("write", path, &why))
@@ -185,7 +187,7 @@ impl Archive {
     }
 }
 
-/// Compression and hashes take a processor for tens of milliseconds, in which the task can go on.
+/// Runs compression or hashing on another thread. It takes tens of milliseconds, in which the task can continue.
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     spawn_blocking(work).await.expect("it does not panic")
 }

@@ -1,5 +1,6 @@
-//! Deletes what a cluster no longer needs at its target: the files of backups that ended without a manifest, and
-//! those that retention gives up. A failure fails no backup. It is noted at the target, where every node can read it.
+//! Deletes what a cluster no longer needs at its target: the files of backups that ended without a manifest, and those
+//! that retention has expired. A failed deletion does not fail the backup. It is recorded in a note at the target,
+//! where every node can read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,13 +17,14 @@ use crate::format::names::{self, number_in};
 use crate::targets::request::RequestError;
 
 const DELETES_AT_ONCE: usize = 16;
-/// A folder that can't be deleted holds up no other, unless it took this long to fail: then the target is down.
+/// If a folder can't be deleted, the others are still tried, unless the failure took this long: then the target is
+/// down.
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(30);
 const NOTE_CHARS_MAX: usize = 2_000;
 
 impl Archive {
-    /// Deletes the files of the backup with this ID, which must have ended, and of the cluster's earlier ones, if
-    /// they have no manifest. `cluster` is the name of its folder.
+    /// Deletes the files of this backup and of the cluster's earlier ones, unless they have a manifest. The backup must
+    /// have ended. `cluster` is the name of the cluster's folder.
     pub async fn discard_unfinished(&self, cluster: &str, id: &str) {
         match self.list_cluster(cluster).await {
             Ok(listing) => {
@@ -33,8 +35,8 @@ impl Archive {
         }
     }
 
-    /// Why the cluster's old files could not be deleted; `None` if the last attempt has succeeded. It changes only
-    /// during a backup, and a moment after one has failed.
+    /// Why the cluster's old files could not be deleted; `None` if the last attempt has succeeded. The answer changes
+    /// only during a backup, or just after one has failed.
     ///
     /// # Errors
     /// [`Error::Target`].
@@ -45,13 +47,13 @@ impl Archive {
             Err(RequestError::Missing) => return Ok(None),
             Err(why) => return Err(self.failed("read", &path, &why)),
         };
-        // Whoever can write to the target may have written it.
+        // The note is untrusted: anyone who can write to the target may have written it.
         let note = String::from_utf8_lossy(&note);
         let note = String::from_iter(note.chars().filter(|c| !c.is_control()).take(NOTE_CHARS_MAX));
         Ok(Some(note).filter(|note| !note.is_empty()))
     }
 
-    /// Like `discard_unfinished`, for the backups whose numbers are lower than this.
+    /// Like `discard_unfinished`, for the backups whose numbers are lower than `number`.
     pub(crate) async fn discard_before(&self, listing: &Listing, cluster: &str, number: u64) {
         let discard = async { self.delete_all(self.unfinished(listing, number).await?).await };
         if let Err(error) = discard.await {
@@ -60,7 +62,7 @@ impl Archive {
         self.client.remove_empty_folders(cluster, number).await;
     }
 
-    /// Deletes all that is unneeded once the backup with this ID is verified. `keep_ms` of 0 keeps every backup.
+    /// Deletes unfinished and expired backups, once the backup with this ID is verified. A `keep_ms` of 0 expires none.
     pub(crate) async fn clean_up(&self, cluster: &str, id: &str, keep_ms: u64, now_ms: u64) {
         let clean = async {
             let listing = self.list_cluster(cluster).await?;
@@ -79,7 +81,7 @@ impl Archive {
         self.client.remove_empty_folders(cluster, number_in(id)).await;
     }
 
-    /// The files of backups below this number that no manifest names. Those of later numbers may still be running.
+    /// The files that no manifest names, of the backups below `below_number`. Later backups may still be running.
     async fn unfinished<'a>(&self, listing: &'a Listing, below_number: u64) -> Result<BTreeSet<&'a str>> {
         let mut by_backup = BTreeMap::<(&str, &str), Vec<&str>>::new();
         for path in listing.files.keys() {
@@ -99,14 +101,14 @@ impl Archive {
 
     /// Whether the files of a backup whose manifest is not listed may be of use all the same.
     async fn is_needed(&self, listing: &Listing, folder: &str, id: &str) -> Result<bool> {
-        // A listing may lag behind, as on NFS.
+        // Ask for the manifest itself, since a listing may lag behind, as on NFS.
         let own = format!("{folder}/{id}.manifest");
         match self.client.peek(&own).await {
             Err(RequestError::Missing) => {}
             Err(why @ RequestError::Other(_)) => return Err(self.failed("read", &own, &why)),
             Ok(()) | Err(_) => return Ok(true),
         }
-        // Its manifest may have been lost, and the backups that build on it restore without that.
+        // Even if this backup's manifest was lost, later backups may name its files, and can still be restored.
         let mut later = listing.backups();
         later.retain(|found| names::parent(&found.path) == folder && number_in(&found.id) > number_in(id));
         for found in later.iter().rev() {
@@ -119,7 +121,7 @@ impl Archive {
         Ok(false)
     }
 
-    /// Gives the first error.
+    /// Deletes the files folder by folder, and returns the first error.
     async fn delete_all(&self, files: BTreeSet<&str>) -> Result<()> {
         let mut by_folder = BTreeMap::<&str, Vec<&str>>::new();
         for path in files {
@@ -138,7 +140,7 @@ impl Archive {
         outcome
     }
 
-    /// The data go last, so that no manifest names a missing file.
+    /// Deletes markers, then manifests, then data, so that no manifest ever names a missing file.
     async fn delete_in_order(&self, files: &[&str]) -> Result<()> {
         let rank = |path: &str| [".verified", ".manifest"].iter().position(|end| path.ends_with(end));
         for turn in [Some(0), Some(1), None] {
@@ -161,7 +163,7 @@ impl Archive {
         let path = note_of(cluster);
         if self.undeleted(cluster).await != Ok(None)
             && self.delete(&path).await.is_err()
-            // Somebody else has deleted the old files.
+            // This node may not delete, so somebody else has deleted the old files. Blank the note instead.
             && let Err(error) = self.put(&path, Bytes::from_static(b"\n")).await
         {
             tracing::warn!(%error, "the target still says that old backups could not be deleted");

@@ -48,12 +48,13 @@ impl Listing {
         self.unreadable.extend(entries.unreadable);
     }
 
-    /// The folders whose backups it lacks, since this node may not list them; each with the reason.
+    /// The folders that this node may not list, each with the reason. Their backups are missing from the listing.
     pub fn unreadable(&self) -> impl Iterator<Item = (&str, &str)> {
         self.unreadable.iter().map(|(folder, why)| (&**folder, &**why))
     }
 
-    /// The newest of each cluster first. Their numbers tell the order, since a clock may have been wrong.
+    /// The listed backups by cluster, each cluster's newest first. They are ordered by their numbers, since a clock may
+    /// have been wrong.
     #[must_use]
     pub fn backups(&self) -> Vec<ListedBackup> {
         let found = |path: &String| {
@@ -71,22 +72,22 @@ impl Listing {
         all
     }
 
-    /// The backup of this ID, for a running cluster. Its `latest` is its last good one.
+    /// Finds a backup by its ID for a running cluster, for which `latest` means its last good backup.
     ///
     /// # Errors
-    /// There is none.
+    /// The target has no such backup, or several clusters have that ID.
     pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
         let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
         self.find(last_good.map_or(id, |(id, _)| id), Some(&folder_of(cluster)))
     }
 
-    /// The backup of this ID; for `latest`, the newest verified one of the cluster with this id.
+    /// Finds a backup by its ID. `latest` means the newest verified backup of the cluster with the id `cluster`.
     ///
     /// # Errors
-    /// There is none.
+    /// The target has no such backup, or several clusters have that ID.
     pub fn find(&self, id: &str, cluster: Option<&str>) -> Result<ListedBackup> {
         let all = self.backups();
-        // Without a cluster to ask, `latest` is clear if only one has backups here.
+        // If no cluster is given, `latest` is unambiguous only if all backups belong to one cluster.
         let only = all
             .first()
             .filter(|first| all.iter().all(|other| other.cluster == first.cluster));

@@ -1,4 +1,4 @@
-//! Tries at a target what backups need of it, with one small file.
+//! Checks with one small file that a target allows all that backups need: listing, writing, reading and deleting.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,10 +12,11 @@ use crate::format::sealing::{hex, random};
 
 /// The file of a probe that is this old was left by a process that has ended.
 const STALE_MS: u64 = 86_400_000;
-/// One probe deletes so many of those.
+/// The most stale files that one probe deletes.
 const STALE_DELETED_MAX: usize = 8;
 
-/// The name of a probe that has failed. The next one takes it, so a target that forbids deleting does not fill up.
+/// The file name of the last probe, if that failed. The next probe reuses it, so that a target that forbids deleting
+/// does not fill up.
 static LEFT: Mutex<Option<String>> = Mutex::new(None);
 
 impl Archive {
@@ -38,7 +39,7 @@ impl Archive {
             .iter()
             .filter(|file| now_ms.saturating_sub(file.modified_ms) > STALE_MS);
         for file in stale.take(STALE_DELETED_MAX) {
-            // It may belong to another account, and harms nobody.
+            // A failure is ignored: the file may belong to another account, and does no harm.
             drop(self.client.delete(&file.path).await);
         }
         Ok(())

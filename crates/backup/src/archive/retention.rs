@@ -1,4 +1,4 @@
-//! Retention: which folders of backups go. It runs only after a backup was verified.
+//! Retention: decides which folders of backups are old enough to be deleted. It runs only after a backup was verified.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use crate::archive::listing::Listing;
 use crate::format::names::number_in;
 
-/// So many verified full backups stay, however old they are.
+/// This many of the newest verified full backups are kept, however old they are.
 const FULLS_KEPT: usize = 2;
 
-/// The files to delete. A folder of this cluster goes when all in it is older than `keep_ms`, by this node's
-/// clock and by the target's, whose time is that of its newest file. Manifests go first, so none names a missing file.
+/// The files to delete. A folder of this cluster expires when all its files are older than `keep_ms`, both by this
+/// node's clock and by the target's, which is read from the cluster's newest file. Manifests come first in the result,
+/// so that none ever names a missing file.
 pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now_ms: u64) -> Vec<&'a str> {
     let mut folders = BTreeMap::<&str, Vec<(&str, u64)>>::new();
     for (path, file) in &listing.files {

@@ -1,5 +1,5 @@
-//! The manifest: all that a restore needs to know of a backup. It is JSON. It also names the files of earlier backups
-//! in its folder that it builds on, so no other manifest is needed.
+//! The manifest: a JSON file with all that a restore needs to know of a backup. It also names the files of the earlier
+//! backups that this one builds on, so a restore needs no other manifest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,31 +14,32 @@ use torc_txn::feed::Mark;
 
 use crate::error::{Error, Result};
 
-/// Version 2 has the same fields as 1. Its records may be ones that release 0.3.0 can't read, as those of large trims.
+/// The newest version of manifests. Version 2 has the same fields as 1, but the backup may hold records that release
+/// 0.3.0 can't read, such as those of large trims.
 const VERSION: u32 = 2;
-/// An available bucket is saved in so many equal ranges of its keys' hashes, whatever the cluster's partitions are.
+/// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     pub version: u32,
-    /// Its own name at the target.
+    /// The path of this manifest at the target.
     pub path: String,
     /// The cluster's name.
     pub cluster: String,
     pub began_ms: u64,
     pub ended_ms: u64,
-    /// When the full backup of its folder began.
+    /// When the full backup began that this backup builds on, or is.
     pub full_began_ms: u64,
-    /// The id of the key that encrypts it.
+    /// The id of the key with which the backup is encrypted.
     pub key: Option<String>,
     pub buckets: Vec<SavedBucket>,
-    /// The buckets that it lacks, each with the reason.
+    /// The buckets that could not be saved, each with the reason.
     pub missing: BTreeMap<String, String>,
     pub databases: BTreeMap<u8, String>,
     /// Redis's `notify-keyspace-events`, as bits.
     pub events: u16,
-    /// Only if it is encrypted: `Access::saved_users`.
+    /// The cluster's users, encoded by `Access::saved_users`. Only an encrypted backup has them.
     pub users: Option<Binary>,
 }
 
@@ -46,7 +47,7 @@ pub struct Manifest {
 pub struct SavedBucket {
     pub name: String,
     pub id: u32,
-    /// `Bucket::to_saved`.
+    /// The bucket's settings and replication, encoded by `Bucket::to_saved`.
     pub settings: Binary,
     pub content: Content,
 }
@@ -62,21 +63,21 @@ pub enum Content {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedRange {
     pub(crate) records: Vec<SavedFile>,
-    /// Of each of `records`.
+    /// A hash of each record in `records`, by which later backups find what has changed.
     pub(crate) hashes: Vec<SavedFile>,
-    /// The records that differ from those, and the deletions of those that are gone.
+    /// The records that differ from `records`, and deletions for those that are gone.
     pub(crate) changes: Vec<SavedFile>,
 }
 
-/// A consistent bucket, or the pool.
+/// A saved consistent bucket, which may be the tables' bucket: pages of its records, and its change feed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedGroup {
     pub(crate) pages: Vec<SavedFile>,
     pub(crate) feed: Vec<SavedFile>,
-    /// It can be restored as of any moment from this one to the last.
+    /// The bucket can be restored as of any moment from this mark to `last`.
     pub(crate) first: SavedMark,
     pub(crate) last: SavedMark,
-    /// The pool's tables at the last mark.
+    /// In the tables' bucket: the names of the DynamoDB tables at the last mark.
     pub tables: Vec<String>,
 }
 
@@ -86,17 +87,17 @@ pub(crate) struct SavedMark {
     pub time_ms: u64,
     pub wall_ms: u64,
     pub root: Binary,
-    /// The date by the node that saved it, if `wall_ms` was far ahead of that.
+    /// The date by the clock of the node that saved the mark. It is set only if `wall_ms` was far ahead of that clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_ms: Option<u64>,
-    /// Of a split bucket: the first slot and the time of each group, in order. Release 0.3.0 saved none.
+    /// In a split bucket: the first slot and the time of each group, ordered by slot. Release 0.3.0 saved none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub group_times: Vec<(u16, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SavedFile {
-    /// Within the manifest's folder.
+    /// The file's name within the manifest's folder.
     pub name: String,
     pub bytes: u64,
     pub sha256: String,
@@ -104,12 +105,12 @@ pub(crate) struct SavedFile {
     pub unpacked_bytes: u64,
 }
 
-/// Bytes, in base64.
+/// Bytes that are written to JSON in base64.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Binary(pub Bytes);
 
 impl Manifest {
-    /// The latest version that all members of a cluster with these features can restore, and so the one that it writes.
+    /// The version that a cluster with these features writes: the latest that all its members can restore.
     pub(crate) fn version_for(features: u64) -> u32 {
         if features & features::SPLIT_RECOVERY == 0 {
             1
@@ -177,7 +178,7 @@ impl Manifest {
         sum(self.files().filter(|file| file.is_of(self.id())).map(|file| file.bytes))
     }
 
-    /// Of all files that it needs.
+    /// The number of records in all files that this backup needs, including those of earlier backups.
     #[must_use]
     pub fn records(&self) -> u64 {
         sum(self.files().map(|file| file.records))
@@ -214,7 +215,7 @@ impl Content {
         }
     }
 
-    /// Those of its files that a restore loads.
+    /// The number of records that a restore loads. The hashes of an available bucket don't count.
     pub(crate) fn records(&self) -> u64 {
         let files: Vec<&SavedFile> = match self {
             Self::Available(ranges) => (ranges
@@ -226,7 +227,8 @@ impl Content {
         sum(files.iter().map(|file| file.records))
     }
 
-    /// The least that a copy takes on disk. A later change may delete a record, and the feed may only overwrite.
+    /// A lower bound of the disk space for one replica. Each change of an available bucket is assumed to delete a
+    /// record, and the feed of a consistent bucket only to overwrite records.
     pub(crate) fn bytes_min(&self) -> u64 {
         let total = |files: &[SavedFile], part: fn(&SavedFile) -> u64| sum(files.iter().map(part));
         let left = |range: &SavedRange| {
@@ -265,13 +267,13 @@ impl SavedMark {
 }
 
 impl SavedFile {
-    /// True if the backup of this ID has written it.
+    /// True if the backup with this ID wrote the file.
     pub(crate) fn is_of(&self, id: &str) -> bool {
         self.name.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'))
     }
 }
 
-/// The numbers of a manifest may be anything.
+/// A sum that saturates, since the numbers in a manifest are untrusted.
 pub(crate) fn sum(numbers: impl IntoIterator<Item = u64>) -> u64 {
     numbers.into_iter().fold(0, u64::saturating_add)
 }

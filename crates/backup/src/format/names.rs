@@ -1,5 +1,5 @@
-//! The names that Torc gives at a target. Whatever has another name is somebody else's, and is neither listed nor
-//! deleted. In a folder, a name ends in `#` and digits while its file is written.
+//! The names of Torc's files at a target. A file with any other name is somebody else's, and is neither listed nor
+//! deleted. If the target is a folder, a file's name ends in `#` and digits while it is being written.
 //!
 //! ```text
 //! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
@@ -15,7 +15,7 @@ pub(crate) fn is_cluster(name: &str) -> bool {
     name.len() == 16 && is_hex(name)
 }
 
-/// An ID is its time, a hyphen, and the number of the job before it.
+/// True for the ID of a backup: its time, a hyphen, and the number of the preceding job.
 pub(crate) fn is_id(name: &str) -> bool {
     let is_time = |time: &str| time.ends_with('Z') && time.bytes().all(|byte| byte.is_ascii_alphanumeric());
     (name.split_once('-')).is_some_and(|(time, number)| is_time(time) && is_number(number))
@@ -58,7 +58,7 @@ fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// An ID is its time, a hyphen, and the number of the job before it.
+/// The job number with which the ID of a backup ends, or 0. It orders a cluster's backups even after a wrong clock.
 pub(crate) fn number_in(id: &str) -> u64 {
     id.rsplit('-')
         .next()

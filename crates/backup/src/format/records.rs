@@ -7,7 +7,7 @@ use torc_core::model::causality::{Record, codec};
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
-/// A record of a file with its key; `None` if the bucket would refuse it.
+/// Decodes a saved name and record into a key of `bucket` and its record. `None` if the bucket would refuse it.
 pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
     let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
     let target = Target {

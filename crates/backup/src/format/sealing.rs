@@ -18,7 +18,8 @@ use torc_core::access::Secret;
 
 use crate::error::{Error, Result};
 
-/// Packed or unpacked. The longest record is a tenth of this, and a manifest of a million files half.
+/// The largest file, packed or unpacked. The longest record takes a tenth of this, and a manifest of a million files
+/// half.
 pub(crate) const FILE_BYTES_MAX: usize = 256 << 20;
 const MAGIC: &[u8; 7] = b"TORCBAK";
 const VERSION: u8 = 1;
@@ -27,7 +28,8 @@ const HEAD_BYTES: usize = PLAIN_HEAD_BYTES + 8 + 32;
 /// The fastest of zstd's usual levels: a backup shares its processors with clients.
 const LEVEL: i32 = 1;
 
-/// The first one encrypts, and all decrypt. Without any, files are plain.
+/// The keys for backups. The first encrypts new files, and any of them decrypts. Without a key, files are not
+/// encrypted.
 #[derive(Clone, Debug, Default)]
 pub struct Keys(pub Vec<Secret>);
 
@@ -39,7 +41,7 @@ pub(crate) struct Unsealed {
 }
 
 impl Keys {
-    /// Names the key that encrypts, and tells nothing of it.
+    /// An id of the key that encrypts new files. It is a hash, and reveals nothing of the key.
     #[must_use]
     pub fn id(&self) -> Option<String> {
         self.0.first().map(|key| hex(&id_of(key)))

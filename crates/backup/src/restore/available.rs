@@ -1,4 +1,5 @@
-//! Loads one range of a hidden available bucket: the records of the full backup, as the later one has changed them.
+//! Loads one range of an available bucket, which is hidden until the restore ends. It loads the records of the full
+//! backup, with the changes of the later backup applied.
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
@@ -16,24 +17,26 @@ use crate::format::records::decode;
 use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, options};
 
-/// A round is sorted into the bucket's order, which differs from the backup's under a new name. It then has enough
-/// records of each partition to share a write.
+/// Records are read in rounds of this size. Each round is sorted into the bucket's ring order, which differs from the
+/// backup's if the bucket gets a new name. A round is large enough for several records of a partition to share a write.
 const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
-/// The records of one command, and about its bytes. It is small, because a client's request may have to wait for it.
+/// The most records in one import command, and roughly its most bytes. A batch is small because a client's request may
+/// have to wait behind it.
 const BATCH_RECORDS: usize = 100;
 const BATCH_BYTES: usize = 128 << 10;
-/// Keeps an idle cluster busy. Beside clients the node runs only a few of them at a time.
+/// Enough batches to keep an idle cluster busy. While it serves clients, the node runs only a few of them at a time.
 const BATCHES_AT_ONCE: usize = 16;
 
 struct Merged<'a> {
     records: RecordReader<'a>,
     changes: RecordReader<'a>,
-    /// The next change.
+    /// The next change, which has been read but not returned yet.
     change: Option<Write>,
 }
 
-/// No record is loaded with a clock after `latest`, so that every later write wins over it.
+/// Loads the range into `bucket`. Timestamps after `latest` are lowered to it, so that every later write wins over the
+/// restored records.
 pub(super) async fn load(
     worker: &Worker,
     folder: &str,
@@ -54,7 +57,7 @@ pub(super) async fn load(
         {
             if let Some(value) = value {
                 bytes += value.len();
-                // A copy, or the store's cache would keep the whole file alive.
+                // Copy the value, or the store's cache would keep the whole file in memory.
                 let decoded = decode(bucket, &name, &Bytes::copy_from_slice(&value));
                 let (target, record) = decoded.ok_or_else(|| merged.records.unreadable())?;
                 round.push((target, record.no_later_than(latest)));

@@ -1,5 +1,5 @@
-//! The writes that make a consistent bucket of a backup: its pages, its feed, and beyond the backup the feed that the
-//! bucket itself still has.
+//! The batches of writes that restore a consistent bucket: its saved pages, its saved feed and, for a moment after the
+//! backup, the feed that the live bucket still has.
 
 use std::collections::VecDeque;
 
@@ -15,12 +15,14 @@ use crate::restore::until::cut::Cut;
 use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, refused};
 
-/// Keeps an idle leader busy while the answers travel. Beside clients the node runs only a few of them at a time.
+/// Enough batches to keep an idle leader busy while the answers travel. While it serves clients, the node runs only a
+/// few of them at a time.
 const PAGES_AT_ONCE: usize = 32;
 
 /// The writes of one call that loads records.
 pub(super) struct Batch {
-    /// The stage that [`Loader`] has given it, by which the bucket ignores a late repetition.
+    /// The number that [`Loader`] has given the batch. The bucket ignores a batch once it has applied one of a later
+    /// stage.
     pub stage: u64,
     pub writes: Bytes,
 }
@@ -30,16 +32,16 @@ pub(super) struct Batches<'a> {
     pub pages: RecordReader<'a>,
     worker: &'a Worker,
     feed: SavedFeed<'a>,
-    /// Of the files, until they have been read.
+    /// The backup's last mark. It is passed to the loader once the saved feed has been read.
     last: Option<Mark>,
     live: Option<LiveFeed>,
     cut: Option<Cut>,
-    /// Read and dated, but not yet in a batch.
+    /// Records of the feed that have been read and dated, but are not yet in a batch.
     waiting: VecDeque<Record>,
 }
 
 impl<'a> Batches<'a> {
-    /// `cut` is that of the wanted moment.
+    /// `cut` must be what [`Cut::find`] has returned for `point`.
     pub(super) fn new(worker: &'a Worker, point: RestorePoint<'a>, cut: Option<Cut>) -> Result<Self> {
         let RestorePoint {
             manifest,
@@ -75,7 +77,7 @@ impl<'a> Batches<'a> {
         Ok(self.take(records).await)
     }
 
-    /// The next batch of the feed. These follow all pages, one by one.
+    /// The next batch of the feed. These must be written after all pages, one at a time.
     pub(super) async fn next_feed(&mut self) -> Result<Option<Batch>> {
         let mut records = 0;
         while !self.loader.is_full() && !self.loader.is_past_until() {

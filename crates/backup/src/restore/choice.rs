@@ -1,7 +1,7 @@
-//! Which backup a request means.
+//! Chooses the backup that a request to restore or verify means.
 //!
-//! `latest` is one of the cluster's own. But a cluster that replaces a lost one has a backup of its own at once, with
-//! nothing in it, so `latest` is refused where another cluster's backup is more likely meant.
+//! `latest` means the cluster's own last backup. But a cluster that replaces a lost one soon has an empty backup of its
+//! own, so `latest` is refused where another cluster's backup is more likely meant.
 
 use std::cmp::Reverse;
 
@@ -17,11 +17,11 @@ use crate::format::names::{folder_of, number_in};
 use crate::restore::request::{Request, selected};
 
 const LATEST: &str = "latest";
-/// So many other clusters are looked at, those with the newest backups.
+/// At most this many other clusters are considered: those with the newest backups.
 const OTHERS_MAX: usize = 8;
-/// A cluster counts as new for so long after its first backup, unless it has restored something.
+/// A cluster counts as new for this long after its first backup, unless it has restored something.
 const NEW_FOR_MS: u64 = 7 * 86_400_000;
-/// A new cluster has had few writes if its predecessor's backup has more than so many times its records.
+/// A new cluster's backup counts as nearly empty if its predecessor's has more than this many times as many records.
 const FEW: u64 = 10;
 /// The length of the time with which an ID begins.
 const STAMP_CHARS: usize = "20261224T093000".len();
@@ -33,27 +33,27 @@ pub struct Backups<'a> {
     now_ms: u64,
     pub(super) date: fn(u64) -> String,
     listing: Listing,
-    /// The newest of each cluster first.
+    /// All listed backups, each cluster's newest first.
     all: Vec<ListedBackup>,
 }
 
 pub(super) struct Chosen {
     pub manifest: Manifest,
-    /// For `latest` with a time: the next backup, which may have more feed.
+    /// For `latest` with `--until`: the following backup, whose feed may reach the wanted moment.
     pub later: Option<Manifest>,
-    /// No wrong clock shows in the dates of its cluster's backups.
+    /// True if no backup of the same cluster has a date that suggests a wrong clock.
     pub are_dates_trusted: bool,
 }
 
 /// The newest verified backup of another cluster.
 struct Other<'a> {
     found: &'a ListedBackup,
-    /// `None` if it can't be read, as under another key.
+    /// `None` if the manifest can't be read, for example because it is encrypted with another key.
     manifest: Option<Manifest>,
 }
 
 impl<'a> Backups<'a> {
-    /// `date` writes a time in RFC 3339.
+    /// Lists the backups at the target. `date` formats milliseconds since 1970 as in RFC 3339.
     ///
     /// # Errors
     /// The target can't be listed.
@@ -84,7 +84,7 @@ impl<'a> Backups<'a> {
     /// The backup that `torc backup verify` means.
     ///
     /// # Errors
-    /// There is none, or `latest` is empty and another cluster's is not.
+    /// There is no such backup, or `latest` is empty while another cluster has a backup that is not.
     pub async fn to_verify(&self, id: &str, takes_plain: bool) -> Result<ListedBackup> {
         let found = self.find(id);
         if id != LATEST {
@@ -92,7 +92,7 @@ impl<'a> Backups<'a> {
         }
         let (others, command) = (self.others().await, |id: &str| format!("torc backup verify {id}"));
         let found = found.map_err(|error| self.with_advice(error, &others, &command))?;
-        // A manifest that can't be read is the verification's to report.
+        // If the manifest can't be read, the verification itself reports that.
         if (self.archive.manifest(&found.path, takes_plain).await).is_ok_and(|own| records(&own, None) == 0) {
             self.ensure_all_listed()?;
             if !others.is_empty() {
@@ -133,7 +133,8 @@ impl<'a> Backups<'a> {
         Ok((chosen, note))
     }
 
-    /// An ID, `CLUSTER_ID/ID`, or `latest`. Clusters that began in the same second may have the same ID.
+    /// Finds the backup named by an ID, by `CLUSTER_ID/ID`, or by `latest`. Clusters that began in the same second may
+    /// have backups with the same ID.
     fn find(&self, name: &str) -> Result<&ListedBackup> {
         let (own, last_good) = (folder_of(self.cluster), self.cluster.backups().last_good.as_ref());
         let (cluster, id) = match name.split_once('/') {
@@ -161,7 +162,8 @@ impl<'a> Backups<'a> {
         )))
     }
 
-    /// After a disaster the new nodes may have another uid, and no right to the lost cluster's folder.
+    /// Fails if a folder could not be listed. After a disaster the new nodes may have another uid, and so no access to
+    /// the lost cluster's folder.
     fn ensure_all_listed(&self) -> Result<()> {
         self.listing.unreadable().next().map_or(Ok(()), |(folder, why)| {
             Err(Error::Refused(format!(
@@ -171,7 +173,7 @@ impl<'a> Backups<'a> {
         })
     }
 
-    /// With a time, that is the last one before it.
+    /// The cluster's own latest backup. With `--until`, that is the last one that ended before the moment.
     async fn latest(&self, request: &Request) -> Result<(&ListedBackup, Chosen)> {
         let (newest, own) = (self.find(LATEST)?, folder_of(self.cluster));
         let misdated = self.misdated(&own);
@@ -191,7 +193,8 @@ impl<'a> Backups<'a> {
             } else {
                 manifest.ended_ms
             };
-            // If no date of the oldest one can be trusted, its feed tells whether it has the moment.
+            // If the oldest backup's dates can't be trusted, take it anyway: its feed will show whether it has the
+            // moment.
             let is_last_hope = is_misdated && candidates.peek().is_none();
             if ended_ms <= until_ms || is_last_hope {
                 let chosen = Chosen {
@@ -209,8 +212,8 @@ impl<'a> Backups<'a> {
         )))
     }
 
-    /// The backups of a cluster whose dates disagree with their order, the present, or the target's clock. A copied
-    /// file has a later date at the target, but never an earlier one.
+    /// The backups of a cluster whose dates contradict their order, the present, or the target's clock. The target may
+    /// date a file later than its ID says, if the file was copied, but never earlier.
     fn misdated(&self, cluster: &str) -> Vec<&ListedBackup> {
         let all = Vec::from_iter(self.all.iter().filter(|found| found.cluster == cluster));
         let is_misdated = |at: &usize| {
@@ -223,7 +226,7 @@ impl<'a> Backups<'a> {
         (0..all.len()).filter(is_misdated).map(|at| all[at]).collect()
     }
 
-    /// Why this backup of the cluster's own is hardly the one that is meant.
+    /// Why the cluster's own backup is probably not the one that the operator means; `None` if it may be.
     fn doubt(
         &self,
         found: &ListedBackup,
@@ -231,7 +234,7 @@ impl<'a> Backups<'a> {
         request: &Request,
         others: &[Other<'_>],
     ) -> Option<&'static str> {
-        // With a time, the feed may bring what the backup lacks.
+        // With `--until`, the live feed may supply what the backup lacks.
         let has_no_feed = request.until_ms.is_none();
         if records(own, None) == 0 && (others.iter()).any(|other| has_no_feed || self.is_predecessor(other.found)) {
             return Some("is empty");
@@ -259,13 +262,14 @@ impl<'a> Backups<'a> {
         self.all.iter().rfind(|found| found.cluster == own)
     }
 
-    /// True unless both the nodes' clocks and the target's say that it was made after this cluster's first backup.
+    /// Whether another cluster's newest backup may predate this cluster's first. It does unless both the nodes' clocks
+    /// and the target's say otherwise.
     fn is_predecessor(&self, newest: &ListedBackup) -> bool {
         (self.first())
             .is_none_or(|first| stamp_of(newest) < stamp_of(first) || self.stored_ms(newest) <= self.stored_ms(first))
     }
 
-    /// Those that are not known to be empty.
+    /// The newest verified backup of each other cluster, except those that are known to be empty.
     async fn others(&self) -> Vec<Other<'_>> {
         let own = folder_of(self.cluster);
         let mut newest = Vec::from_iter((self.all.iter()).filter(|found| found.is_verified && found.cluster != own));
@@ -307,12 +311,12 @@ impl<'a> Backups<'a> {
         (!each.is_empty()).then(|| format!("the target has backups of other clusters: {}", each.join(", ")))
     }
 
-    /// When the target stored its manifest, by the target's clock.
+    /// When the target stored the backup's manifest, by the target's clock.
     fn stored_ms(&self, found: &ListedBackup) -> u64 {
         self.listing.files.get(&found.path).map_or(0, |file| file.modified_ms)
     }
 
-    /// A time as it stands in an ID. Such texts sort by time.
+    /// Formats a time as at the start of an ID. Such texts sort chronologically.
     fn stamp(&self, ms: u64) -> String {
         format!("{:.STAMP_CHARS$}", (self.date)(ms).replace(['-', ':'], ""))
     }
@@ -335,7 +339,7 @@ fn unlikely(own: &ListedBackup, why: &str) -> Error {
     ))
 }
 
-/// What a backup holds of a bucket or a table, or of all.
+/// The number of records that a backup has for a bucket or a table, or in all if `bucket` is `None`.
 fn records(manifest: &Manifest, bucket: Option<&str>) -> u64 {
     let request = Request {
         bucket: bucket.map(str::to_owned),

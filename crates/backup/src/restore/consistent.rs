@@ -1,4 +1,5 @@
-//! Loads a hidden consistent bucket.
+//! Loads a consistent bucket, which is hidden until the restore ends. Its revisions continue above those of the bucket
+//! that it replaces.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::restore::source::RestorePoint;
 use crate::restore::until::cut::Cut;
 use crate::task::worker::Worker;
 
-/// A bucket may be replaced because it has lost its majority.
+/// How long to wait for the revision of the bucket that is replaced. It may never answer, since a lost majority is one
+/// reason to replace it.
 const OLD_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Bucket, cluster: &Cluster) -> Result<()> {
@@ -29,7 +31,7 @@ pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Buck
             let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
             let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
             let mark = replies.ok().and_then(|replies| Mark::of(&replies.ok()?).ok());
-            // Without an answer: as high as another rescue would raise it.
+            // If the old bucket does not answer, raise the revision as far as another rescue would.
             let beyond = (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue());
             mark.map_or(beyond, |mark| mark.revision)
         }

@@ -1,5 +1,5 @@
-//! The feed of a consistent bucket, as a restore reads it: that in the backup's files, the backup's last mark, and then
-//! what the bucket itself still has.
+//! The change feed of a consistent bucket as a restore reads it: first from the backup's files, and after the backup's
+//! last mark from the live bucket.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{Copied, Copier, Record};
@@ -17,7 +17,7 @@ pub(super) struct SavedFeed<'a> {
 
 pub(super) struct LiveFeed {
     bucket: BucketId,
-    /// `None` at its end.
+    /// `None` once the feed has been read to its end.
     copier: Option<Copier>,
 }
 
@@ -49,7 +49,7 @@ impl LiveFeed {
         Self { bucket, copier }
     }
 
-    /// The next page, which may be empty. That of a split bucket ends with a whole revision.
+    /// The next page of the feed, which may be empty. In a split bucket, a page never ends within a revision.
     pub(super) async fn next(&mut self, worker: &Worker) -> Result<Option<Vec<Record>>> {
         let Some(copier) = &mut self.copier else {
             return Ok(None);

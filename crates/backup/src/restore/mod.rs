@@ -1,5 +1,6 @@
-//! The tasks of a restore: create hidden buckets; load each consistent bucket, the tables, and each range of all
-//! available ones; publish. The first and the last are decisions of the cluster group, which the server proposes.
+//! The tasks of a restore: create hidden buckets; load each consistent bucket, DynamoDB's tables, and each hash range
+//! of the available buckets; publish the buckets. Creating and publishing are decisions of the cluster group, which the
+//! server proposes.
 
 mod available;
 mod batches;

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::format::manifest::{Binary, Manifest, RANGES};
 use crate::restore::source::Source;
 
-/// What the node that begins a restore decides.
+/// What is to be restored, as decided by the node that begins the restore.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RestorePlan {
     /// The path of the backup's manifest.
@@ -19,9 +19,9 @@ pub struct RestorePlan {
     pub takes_plain: bool,
     pub until_ms: Option<u64>,
     pub replaces: bool,
-    /// The backup's users that the cluster lacked, if they are to be added.
+    /// With `--users`: the backup's users that the cluster lacked when the restore was planned.
     pub users: Vec<String>,
-    /// Redis's databases and keyspace notifications are set as they were.
+    /// The whole backup is restored, so Redis's databases and keyspace notifications are also set as they were.
     pub is_all: bool,
     pub bytes_per_second: u64,
     pub(super) buckets: Vec<NewBucket>,
@@ -31,16 +31,17 @@ pub struct RestorePlan {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct NewBucket {
     pub source: Source,
-    /// With its new name and replication.
+    /// The saved settings with the bucket's new name and replication, encoded by `Bucket::to_saved`.
     pub settings: Binary,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct NewTables {
     pub source: Source,
-    /// Former and new names; `None` for all under their own.
+    /// The former and the new name of each table; `None` restores all tables under their own names.
     pub names: Option<Vec<(String, String)>>,
-    /// The replication and the groups that the pool gets, as in `Bucket::to_saved`. Release 0.3.0 ignores them.
+    /// The replication and the number of groups for the tables' bucket, encoded by `Bucket::to_saved`. Release 0.3.0
+    /// ignores them.
     #[serde(default, rename = "pool")]
     pub bucket_settings: Option<Binary>,
 }
@@ -48,7 +49,7 @@ pub(super) struct NewTables {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Hide,
-    /// By its place in the plan.
+    /// Loads the consistent bucket that has this index among the plan's buckets.
     Group(usize),
     NewTables,
     Range(usize),
@@ -74,12 +75,13 @@ impl RestorePlan {
         self.tables.is_some()
     }
 
-    /// The buckets that it creates.
+    /// The settings and the replication of each bucket that the restore creates.
     pub fn settings(&self) -> impl Iterator<Item = (Bucket, Wanted)> {
         (self.buckets.iter()).filter_map(|bucket| Bucket::from_saved(&bucket.settings.0))
     }
 
-    /// While it is loaded a bucket has the widest limits, which nodes of release 0.3.0 apply to its records.
+    /// The change that creates a hidden bucket. An available bucket has the widest limits while it is loaded, because
+    /// nodes of release 0.3.0 apply the limits to loaded records.
     #[must_use]
     pub fn to_hide(cluster: &Cluster, (bucket, wanted): (Bucket, Wanted)) -> JobChange {
         let bucket = match bucket.mode {
@@ -93,10 +95,11 @@ impl RestorePlan {
         cluster.to_hide(bucket, wanted)
     }
 
-    /// Tries to place its buckets, which may take seconds.
+    /// Creates the plan's buckets in a copy of the cluster's state, to see whether they can be placed. That may take
+    /// seconds.
     ///
     /// # Errors
-    /// Why the cluster would refuse one.
+    /// The cluster would refuse one of the buckets.
     pub fn check_placement(&self, cluster: &Cluster) -> Result<()> {
         let mut trial = cluster.clone();
         let apply = |trial: &mut Cluster, command, name: &str| {
@@ -113,7 +116,7 @@ impl RestorePlan {
         if let Some(command) = self.to_create_pool(&trial) {
             apply(&mut trial, command, POOL)?;
         }
-        // A hidden bucket does not count towards the most that a cluster can have.
+        // Try visible buckets too, since hidden ones don't count towards the cluster's limit on buckets.
         for (bucket, wanted) in self.settings() {
             let name = bucket.name.clone();
             if let Some(old) = trial.bucket_named(&name).map(|old| old.id) {

@@ -25,16 +25,17 @@ pub struct PlannedRestore {
     pub manifest: Manifest,
     /// Former and new names of the buckets and tables.
     pub names: Vec<(String, String)>,
-    /// What all copies take together, at least and at most.
+    /// The disk space that all replicas take together: a lower and an upper bound.
     pub bytes: (u64, u64),
     /// Sentences for the operator: what will differ from the backup, and which other backups may be meant.
     pub notes: Vec<String>,
 }
 
-/// Plans by this machine's clock. `date` writes a time in RFC 3339.
+/// Plans a restore, taking the present from this machine's clock. `date` formats milliseconds since 1970 as in RFC
+/// 3339.
 ///
 /// # Errors
-/// Why it can't be done.
+/// The restore can't be done as requested, or the target can't be read.
 pub async fn plan(
     archive: &Archive,
     cluster: &Cluster,
@@ -47,7 +48,7 @@ pub async fn plan(
 
 impl Backups<'_> {
     /// # Errors
-    /// Why the restore can't be done.
+    /// The restore can't be done as requested, or the target can't be read.
     pub async fn plan(&self, request: &Request) -> Result<PlannedRestore> {
         let (chosen, note) = self.to_restore(request).await?;
         let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
@@ -109,7 +110,7 @@ fn source<'a>(
 ) -> Result<(Source, &'a Content)> {
     let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    // A node of release 0.3.0 that writes the next manifest drops the other fields of the mark.
+    // Compare only these fields: a node of release 0.3.0 that writes the next manifest drops the mark's others.
     let first = |content: &Content| {
         let mark = &content.group()?.first;
         Some((mark.revision, mark.time_ms, mark.root.clone()))
@@ -122,7 +123,8 @@ fn source<'a>(
     let (manifest, content) = later.unwrap_or((manifest, &saved.content));
     manifest.check_fits(cluster.features())?;
     let refused = |text: String| Err(Error::Refused(text));
-    // Other dates are judged while the bucket is loaded, by the times in its feed.
+    // A moment is refused here only by a trusted date. Otherwise the times in the feed decide, while the bucket is
+    // loaded.
     let is_trusted =
         |date_ms: u64| chosen.are_dates_trusted && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
     match (request.until_ms, content.group()) {
@@ -195,7 +197,7 @@ impl PlannedRestore {
             self.plan.buckets.push(NewBucket { source, settings });
             self.names.push((saved.name.clone(), name.clone()));
         }
-        // One table may be any part of the pool's files.
+        // A single table may be any share of the files of the tables' bucket, so it adds nothing to the lower bound.
         let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
         let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64);
         if is_whole && is_on_disk {

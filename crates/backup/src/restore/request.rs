@@ -9,22 +9,22 @@ use crate::format::manifest::{Manifest, SavedBucket};
 
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// An ID, `CLUSTER_ID/ID`, or `latest`.
+    /// The backup to restore: an ID, `CLUSTER_ID/ID`, or `latest`.
     pub backup: String,
-    /// A bucket, `ddb.NAME` for a table or `ddb.` for all of those; `None` for everything.
+    /// What to restore: a bucket, `ddb.NAME` for one table, or `ddb.` for all tables; `None` for everything.
     pub bucket: Option<String>,
     pub new_name: Option<String>,
     pub replaces: bool,
     pub adds_users: bool,
     pub takes_plain: bool,
     pub until_ms: Option<u64>,
-    /// Instead of the backup's.
+    /// A replication to use instead of the saved one.
     pub wanted: Option<Wanted>,
     pub bytes_per_second: u64,
 }
 
 impl Request {
-    /// The command that does the same with another backup.
+    /// The command line that makes the same request for the backup `id`.
     pub(super) fn command(&self, id: &str) -> String {
         let mut words = vec![format!("torc restore {id}")];
         words.push((self.bucket.as_ref()).map_or("--all".into(), |name| format!("--bucket {name:.300}")));
@@ -51,7 +51,7 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
     let own = if name.starts_with(TABLE_PREFIX) { POOL } else { name };
     let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
     let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
-        // The feed may bring a later table.
+        // With `--until` an unlisted table is not refused, since the feed may have it.
         (Some(table), Some(group)) if !table.is_empty() && request.until_ms.is_none() => {
             group.tables.iter().any(|known| known == table)
         }

@@ -19,8 +19,8 @@ pub(super) struct ChangedDatabases {
     pub lost: Databases,
 }
 
-/// Gives names to quorums that count more answers than the bucket will have copies. Once it has its former copies
-/// again, a name asks for no fewer answers than the number did.
+/// Replaces an r or w that exceeds the bucket's new number of copies by `quorum` or `all`. If the bucket gets its
+/// former copies back, the named quorum asks for at least as many answers as the number did.
 pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<String>) {
     for (setting, size) in [("r", &mut bucket.r), ("w", &mut bucket.w)] {
         if let QuorumSize::Count(count) = *size
@@ -39,8 +39,8 @@ pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<Strin
     }
 }
 
-/// The replication that the pool is to get; `None` if it keeps its settings. One table changes nothing for the others,
-/// and only `--replace` or `--n` takes copies away.
+/// The replication that the tables' bucket is to get; `None` if it keeps its settings. Restoring one table changes
+/// nothing for the others, and only `--replace` or `--n` lowers the number of copies.
 pub(super) fn tables_replication(
     saved: Wanted,
     is_all_tables: bool,
@@ -70,7 +70,8 @@ pub(super) fn tables_replication(
     (is_all_tables || current.is_none()).then_some(wanted)
 }
 
-/// The nearest replication that the pool can get. A data centre needs its nodes, and so does each copy that is added.
+/// The replication nearest to `wanted` that the tables' bucket can get. A placement by data centre needs enough nodes
+/// in each, and every added copy needs a node.
 fn nearest_possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
     if cluster.copies_placed(&wanted) == wanted.copies() {
         return wanted;
@@ -93,7 +94,8 @@ fn describe(wanted: &Wanted) -> String {
 }
 
 impl RestorePlan {
-    /// The command that creates an unused pool with the backup's settings, so that its groups share the load.
+    /// The command that creates the tables' bucket, if it is unused so far. It gets the backup's settings, so that all
+    /// its groups share the work of loading.
     #[must_use]
     pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(POOL))?;
@@ -101,7 +103,8 @@ impl RestorePlan {
         Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
     }
 
-    /// The command that gives them to a pool that lacks them. It keeps the groups that it has.
+    /// The command that gives the backup's settings to an existing tables' bucket, if they differ. It never lowers the
+    /// number of groups.
     #[must_use]
     pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(POOL))?;

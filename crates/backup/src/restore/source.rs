@@ -9,12 +9,12 @@ use crate::format::manifest::{Manifest, SavedGroup};
 /// A bucket of a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Source {
-    /// With `until`, that of a later backup may have more of its feed.
+    /// The path of the manifest to read. With `--until` it may be that of a later backup, which has more of the feed.
     pub manifest: String,
     pub id: u32,
-    /// The cluster still has it, so its feed goes on beyond the backup.
+    /// The cluster still has the bucket, so its feed continues beyond the backup.
     pub is_live: bool,
-    /// Its feed comes from several groups.
+    /// The bucket is split, so its feed comes from several groups.
     #[serde(default)]
     pub is_split: bool,
 }

@@ -1,4 +1,5 @@
-//! Loads tables into the pool. A first pass over the backup finds their schemas as of the wanted moment.
+//! Loads DynamoDB's tables into the tables' bucket. A first pass over the backup finds their schemas as of the wanted
+//! moment.
 
 use std::collections::BTreeSet;
 
@@ -69,18 +70,18 @@ async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
     Ok(schemas)
 }
 
-/// Gives the tables of the restore with this number their names.
+/// Makes the tables that the restore with this number has loaded visible under their names.
 ///
 /// # Errors
-/// None of them is installed then, unless the pool did not answer.
+/// No table was installed, unless the error is that the tables' bucket did not answer.
 pub async fn install_tables(worker: &Worker, number: u64) -> Result<()> {
     run(worker, number, RestoreStep::Install).await
 }
 
-/// Gives up those of a restore that has failed.
+/// Discards the tables that a failed restore has loaded.
 ///
 /// # Errors
-/// The next restore of tables gives them up then.
+/// The tables stay until the next restore of tables discards them.
 pub async fn discard_tables(worker: &Worker, number: u64) -> Result<()> {
     run(worker, number, RestoreStep::Discard).await
 }

@@ -12,7 +12,7 @@ use crate::restore::{available, consistent, tables};
 use crate::task::worker::Worker;
 
 impl RestorePlan {
-    /// Runs a step between the first and the last, of the job with this number.
+    /// Runs a loading step of the job with this number: any step but `Hide` and `Publish`.
     ///
     /// # Errors
     /// Why the restore has failed.

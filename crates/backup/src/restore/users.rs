@@ -1,4 +1,4 @@
-//! Adds a backup's users that the cluster lacks. A user that it has stays as it is.
+//! Adds the users of a backup that the cluster lacks. Existing users stay as they are.
 
 use torc_core::access::{Change, Key, KeyHash, KeyId, User};
 use torc_core::cluster::Cluster;
@@ -16,10 +16,10 @@ pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Stri
 }
 
 impl RestorePlan {
-    /// The changes that are still to be made, in order.
+    /// The changes that are still needed to add the planned users, in the order in which to apply them.
     ///
     /// # Errors
-    /// The manifest is not the one that was planned with.
+    /// The manifest has no readable users, so it is not the one that the plan was made with.
     pub fn to_add_users(&self, manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Change>> {
         let (Some(access), false) = (cluster.access(), self.users.is_empty()) else {
             return Ok(Vec::new());
@@ -27,7 +27,7 @@ impl RestorePlan {
         let mut changes = Vec::new();
         for (name, User { grants, keys }) in manifest.saved_users()? {
             let had = access.users().get(&name).map(|user| &user.keys);
-            // An earlier run of this task may have begun with it.
+            // An earlier run of this task may have created the user already, with only the first of its keys.
             let is_ours = had.is_none_or(|had| !had.is_empty() && keys.starts_with(had));
             if !is_ours || !self.users.iter().any(|wanted| **wanted == *name) {
                 continue;
@@ -45,7 +45,8 @@ impl RestorePlan {
     }
 }
 
-/// A new user needs a key, and nobody knows this one.
+/// A random key that nobody knows. A user without keys is created with it, since creation needs one, and then it is
+/// revoked.
 fn unknown_key() -> Key {
     Key {
         id: KeyId(u64::from_le_bytes(random())),

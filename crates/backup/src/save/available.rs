@@ -1,5 +1,5 @@
-//! Saves one range of an available bucket, as a strict quorum shows it. A full backup also saves a hash of each record.
-//! A later one walks those beside the bucket, and saves what differs.
+//! Saves one hash range of an available bucket, read with a strict quorum. A full backup also saves a hash of each
+//! record. A later backup compares the bucket with those hashes, and saves only what differs.
 //!
 //! A record's name in a file is its `RecordKey` without the bucket's id, so files are in the order of the ring.
 
@@ -108,7 +108,7 @@ impl Walk<'_> {
                 &item.sort,
             );
             let name = &key.as_bytes()[size_of::<u32>()..];
-            // The head of a hash comes again on each page that has fields of it.
+            // The head record of a Redis hash is repeated on each page that has some of its fields. Save it once.
             if let Some(record) = item.record.filter(|_| is_inside(key.hash64()) && *name > *self.last) {
                 name.clone_into(&mut self.last);
                 records.push((name.to_vec(), codec::encode(&record)));

@@ -1,5 +1,5 @@
-//! Chooses the backup that a new one builds on: the last good one, as the cluster group knows it. A cluster that was
-//! turned back knows an earlier one, whose feed it still continues.
+//! Chooses the *base*, the backup that a new one builds on: the last good one that the cluster group knows. A cluster
+//! whose state was rolled back knows an earlier backup, and its feed continues that one.
 
 use std::cmp::Reverse;
 
@@ -15,14 +15,14 @@ use crate::save::plan::BackupPlan;
 use crate::targets::request::RequestError;
 use crate::task::worker::Worker;
 
-/// Differences of up to this size never call for a full backup. The feed between two backups lets a restore stop at
-/// any moment, and a full one has none.
+/// Changes of up to this size never force a full backup. Building on a base is preferred: its feed lets a restore stop
+/// at any moment between two backups, and a full backup has no such feed.
 const SMALL_BYTES: u64 = 64 << 20;
-/// So many files of the base are tried, since a listing does not tell whether one can be read.
+/// Up to this many files of the base are test-read, since a listing does not tell whether a file is readable.
 const TRIED_MAX: usize = 256;
 const TRIED_AT_ONCE: usize = 8;
 
-/// The path of its manifest; `None` for a full backup.
+/// Returns the path of the base's manifest; `None` if the new backup must be a full one.
 pub(super) async fn choose(
     worker: &Worker,
     plan: &BackupPlan,
@@ -59,8 +59,8 @@ pub(super) async fn choose(
     }
 }
 
-/// Lifecycle rules archive the oldest files first, and leave small ones alone. So the sample begins with the largest
-/// file of the full backup.
+/// Checks that a sample of the base's files is readable. S3's lifecycle rules archive the oldest files first and skip
+/// small ones, so the sample begins with the largest file of the full backup.
 async fn check_files(archive: &Archive, base: &Manifest) -> Result<()> {
     let mut files = Vec::from_iter(base.files());
     files.sort_by_key(|file| Reverse((file.is_of(base.full_id()), file.bytes)));
@@ -74,7 +74,7 @@ async fn check_files(archive: &Archive, base: &Manifest) -> Result<()> {
     Ok(())
 }
 
-/// Only a target that gives no verdict on the file is an [`Error::Target`].
+/// Fails with [`Error::Target`] only if the target could not say whether the file is readable.
 async fn check_readable(archive: &Archive, path: &str) -> Result<()> {
     archive.client.peek(path).await.map_err(|why| match why {
         RequestError::Other(_) => archive.failed("read", path, &why),

@@ -1,4 +1,5 @@
-//! Saves a consistent bucket or the pool: the feed since the last backup if that is still there, and else pages too.
+//! Saves a consistent bucket. If its change feed still reaches back to the last backup, only that feed is saved.
+//! Otherwise all its records are saved too, as pages.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::POOL_ID;

@@ -1,5 +1,6 @@
-//! The tasks of a backup: choose what to build on; copy each consistent bucket, and each range of all available ones;
-//! write the manifest; verify. A copying task writes what it has saved into a file, and its result names that.
+//! The tasks of a backup: choose the backup to build on; copy each consistent bucket, and each hash range of the
+//! available buckets; write the manifest; verify. A copying task lists what it has saved in an index file, which its
+//! result names.
 
 mod available;
 mod base;

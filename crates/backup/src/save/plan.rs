@@ -7,20 +7,20 @@ use torc_core::model::bucket::Mode;
 
 use crate::format::manifest::RANGES;
 
-/// What the node that begins a backup decides. All durations are in milliseconds.
+/// What is to be saved and how, as decided by the node that begins the backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BackupPlan {
     pub cluster_name: String,
     pub is_full: bool,
-    /// The id of the key that encrypts all its files.
+    /// The id of the key that encrypts all files of the backup.
     pub key: Option<String>,
     pub full_every_ms: u64,
-    /// 0 deletes nothing.
+    /// How long old backups are kept; 0 keeps them for ever.
     pub keep_ms: u64,
     /// How long consistent buckets are to keep their feed.
     pub feed_ms: u64,
     pub bytes_per_second: u64,
-    /// By id.
+    /// The ids of the consistent buckets; `available` has those of the others.
     pub consistent: Vec<u32>,
     pub available: Vec<u32>,
 }
@@ -35,7 +35,7 @@ pub(super) enum Step {
 }
 
 impl BackupPlan {
-    /// Adds the cluster's buckets, and gives the job's tasks.
+    /// Adds the cluster's buckets to the plan, and returns the job's tasks.
     pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
         for (bucket, _) in cluster.buckets() {
             match bucket.mode {

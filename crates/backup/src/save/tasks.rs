@@ -22,7 +22,7 @@ use crate::verify::verify;
 #[derive(Serialize, Deserialize)]
 struct CopyResult {
     index: SavedFile,
-    /// Later tasks don't wait for these buckets again.
+    /// The buckets that could not be saved. Later tasks skip them rather than wait for them again.
     missing: Vec<u32>,
 }
 
@@ -35,10 +35,10 @@ struct Index {
 }
 
 impl BackupPlan {
-    /// Runs a task of the job, and gives its result. `cluster` is the node's view of this moment.
+    /// Runs a task of the job, and returns its result. `cluster` is the node's current view of the cluster.
     ///
     /// # Errors
-    /// Why the backup has failed. The last task also fails if it is partial.
+    /// Why the backup has failed. The last task also fails if the backup lacks a bucket.
     pub async fn run(&self, worker: &Worker, cluster: &Cluster, job: &Job, task: usize, now_ms: u64) -> Result<Bytes> {
         let step = self.steps().get(task).copied().ok_or_else(unknown_job)?;
         if worker.archive.keys.id() != self.key {
@@ -67,7 +67,7 @@ impl BackupPlan {
         Ok(Bytes::new())
     }
 
-    /// Makes room, chooses what to build on, and makes the backup's folder.
+    /// Deletes unfinished backups, chooses the backup to build on, and creates the folder.
     async fn prepare(&self, worker: &Worker, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<Bytes> {
         let (archive, own) = (&worker.archive, folder_of(cluster));
         let listing = archive.list_cluster(&own).await?;
@@ -81,7 +81,8 @@ impl BackupPlan {
     }
 
     async fn copy(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, step: Step) -> Result<Bytes> {
-        // A node of 0.3.0 makes no folder when it chooses. Once a task has written, a missing folder has gone.
+        // Create the folder in case a node of release 0.3.0 ran the first task, which then created none. Once a task
+        // has written files, a missing folder has been lost, and must not be created again.
         if to.base.is_none() && !job.tasks.iter().any(|task| task.stage == 1 && task.result.is_some()) {
             to.worker.archive.make_folder(to.folder).await?;
         }
@@ -146,13 +147,14 @@ impl BackupPlan {
             events: catalog.events(),
         };
         for &id in self.consistent.iter().chain(&self.available) {
-            // One that was dropped meanwhile is not missed.
+            // A bucket that was dropped during the backup does not count as missing.
             let Some((bucket, wanted)) = catalog.bucket(BucketId(id)).zip(cluster.wanted_by(BucketId(id))) else {
                 continue;
             };
             let whole = ranges.remove(&id).filter(|ranges| ranges.len() == RANGES);
             let content = (all.groups.remove(&id).map(Content::Consistent)).or(whole.map(Content::Available));
-            // A restore fills all of a split bucket's groups side by side, since no node may have room for the whole.
+            // Save the current number of groups: a restore fills all groups of a split bucket in parallel, since no
+            // node may have room for the whole bucket.
             let mut saved = (**bucket).clone();
             saved.groups = saved.groups.max(cluster.groups_of(saved.id).count() as u16);
             let (name, settings) = (bucket.name.to_string(), Binary(saved.to_saved(wanted)));

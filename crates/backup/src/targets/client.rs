@@ -1,5 +1,5 @@
-//! The requests that every kind of target serves. Paths are relative to the target. Each request ends within a bound,
-//! also if a mount hangs.
+//! The client of a target: the same requests for a folder and for S3. Paths are relative to the target. Every request
+//! has a timeout, so it ends even if a mount hangs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(crate) enum Backend {
 impl TargetClient {
     /// Requests to S3 that fail are repeated for up to `timeout`.
     pub(crate) fn open(target: &Target, timeout: Duration) -> Result<Self> {
-        // S3's retries end sooner, and say more.
+        // Long enough for S3's retries to give up first, since their error says more than a timeout.
         let time_max = 3 * timeout;
         let backend = match target {
             Target::Folder(path) => Folder::open(path).map(|folder| Backend::Folder(folder.into())),
@@ -65,7 +65,7 @@ impl TargetClient {
         }
     }
 
-    /// The files of probes; of very many, the first.
+    /// The files that probes have left. S3 returns only the first page of them.
     pub(crate) async fn probes(&self) -> RequestResult<Vec<Entry>> {
         match &self.backend {
             Backend::Folder(folder) => self.in_folder(folder, "", |folder, _| folder.probes()).await,
@@ -88,7 +88,7 @@ impl TargetClient {
         }
     }
 
-    /// The file appears whole or not at all, and is durable. Its folder must have been made.
+    /// Writes a file atomically and durably. Its folder must exist.
     pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> RequestResult<()> {
         match &self.backend {
             Backend::Folder(folder) => {
@@ -98,7 +98,7 @@ impl TargetClient {
         }
     }
 
-    /// A file that is missing counts as deleted.
+    /// Deletes a file. A missing file counts as deleted.
     pub(crate) async fn delete(&self, path: &str) -> RequestResult<()> {
         let deleted = match &self.backend {
             Backend::Folder(folder) => self.in_folder(folder, path, Folder::delete).await,
@@ -110,7 +110,7 @@ impl TargetClient {
         }
     }
 
-    /// S3 has no folders.
+    /// Creates a folder. For S3, which has no folders, it does nothing.
     pub(crate) async fn make_folder(&self, path: &str) -> RequestResult<()> {
         match &self.backend {
             Backend::Folder(folder) => self.in_folder(folder, path, Folder::make).await,
@@ -118,11 +118,11 @@ impl TargetClient {
         }
     }
 
-    /// Removes the empty folders of a cluster's backups whose numbers are lower than this.
+    /// Removes the empty folders of a cluster's backups whose numbers are lower than `below_number`.
     pub(crate) async fn remove_empty_folders(&self, cluster: &str, below_number: u64) {
         if let Backend::Folder(folder) = &self.backend {
             let remove = move |folder: &Folder, cluster: &str| folder.remove_empty(cluster, below_number);
-            // An empty folder that stays takes no room.
+            // A failure is ignored, since an empty folder takes no space.
             drop(self.in_folder(folder, cluster, remove).await);
         }
     }

@@ -1,8 +1,8 @@
-//! A folder as the target. Its calls block.
+//! A folder as the target. All calls block.
 //!
-//! Writing a file never makes a folder: after an unmount, that would put the rest of a backup on the node's own disk.
-//! If the target's group may write to it, all that is made in it is opened to that group, whatever the umask, so that
-//! nodes with different uids can share it.
+//! Writing a file never creates a folder: after an unmount, that would put the rest of a backup on the node's own disk.
+//! If the target folder is group-writable, its group gets access to everything created in it, whatever the umask, so
+//! that nodes with different uids can share it.
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
@@ -21,7 +21,7 @@ const GROUP_WRITES: u32 = 0o020;
 
 pub(crate) struct Folder {
     root: PathBuf,
-    /// The target's group, if that may write to it.
+    /// The gid of the target folder, if that is group-writable.
     group: Option<u32>,
 }
 
@@ -82,7 +82,8 @@ impl Folder {
     }
 
     pub(crate) fn put(&self, path: &str, bytes: &[u8]) -> RequestResult<()> {
-        // Every release leaves a name that ends in `#` and digits out of its backups.
+        // Write under a temporary name. No release of Torc takes a name that ends in `#` and digits for a finished
+        // file.
         let staged = self.root.join(format!("{path}#{}", u64::from_le_bytes(random())));
         let folder = self.root.join(names::parent(path));
         let write = || {
@@ -105,7 +106,7 @@ impl Folder {
 
     pub(crate) fn delete(&self, path: &str) -> RequestResult<()> {
         let folder = self.root.join(names::parent(path));
-        // After a crash, no manifest may be back whose data are gone.
+        // Sync the deletion of a manifest or marker, so that a crash can't bring it back after its data are gone.
         let make_durable = |()| if path.ends_with(".data") { Ok(()) } else { sync(&folder) };
         let deleted = fs::remove_file(self.root.join(path)).and_then(make_durable);
         deleted.map_err(|error| self.failure(&folder, &error))
@@ -120,7 +121,8 @@ impl Folder {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(self.failure(&parent, &error)),
                 Ok(()) | Err(_) => {}
             }
-            // One that was there may be from before the target had a group. A link must open no other folder to it.
+            // Share existing folders too: they may date from before the target had a group. Follow no symbolic link,
+            // which would open some other folder to the group.
             let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
             if let Ok(opened) = rustix::fs::open(&folder, flags, Mode::empty()) {
                 self.share(&opened.into(), 0o070);
@@ -133,14 +135,14 @@ impl Folder {
     pub(crate) fn remove_empty(&self, cluster: &str, below_number: u64) -> RequestResult<()> {
         for name in self.names_in(cluster)? {
             if names::is_id(&name) && number_in(&name) < below_number {
-                // This fails unless it is empty.
+                // This fails unless the folder is empty.
                 drop(fs::remove_dir(self.root.join(cluster).join(name)));
             }
         }
         Ok(())
     }
 
-    /// A folder that is missing has none, and neither has a file.
+    /// The names in a folder. There are none if the path is missing or is no folder.
     fn names_in(&self, path: &str) -> RequestResult<Vec<String>> {
         let folder = self.root.join(path);
         let names = fs::read_dir(&folder).and_then(|entries| {
@@ -153,7 +155,8 @@ impl Folder {
         }
     }
 
-    /// Links are followed. What is no file, or was deleted meanwhile, is left out.
+    /// The size and date of each file. Symbolic links are followed. A path that is no regular file, or was deleted
+    /// meanwhile, is left out.
     fn entries(&self, paths: impl Iterator<Item = String>) -> RequestResult<Vec<Entry>> {
         let mut entries = Vec::new();
         for path in paths {
@@ -176,7 +179,8 @@ impl Folder {
         found.is_file().then_some(found).ok_or(RequestError::Missing)
     }
 
-    /// The file and its size. It looks first, since opening a pipe would wait for ever.
+    /// Opens a file and returns it with its size. It checks the file's type first, since opening a pipe would block for
+    /// ever.
     fn open_file(&self, path: &str) -> RequestResult<(File, u64)> {
         self.metadata(path)?;
         let path = self.root.join(path);
@@ -185,13 +189,14 @@ impl Folder {
         Ok((file, bytes))
     }
 
-    /// Gives the target's group these rights. That may fail on a file system without owners, or if this node is not
-    /// in the group. A node that is then kept out says so.
+    /// Gives the target's group these permission bits. That may fail on a file system without owners, or if this node
+    /// is not in the group. Failures are ignored: a node that is denied access later reports it.
     fn share(&self, file: &File, rights: u32) {
         let (Some(group), Ok(found)) = (self.group, file.metadata()) else {
             return;
         };
-        // The set-group-ID bit can't do this: it may be missing, and systemd's `RestrictSUIDSGID` forbids setting it.
+        // The folder's set-group-ID bit can't be relied on for this: it may be unset, and systemd's `RestrictSUIDSGID`
+        // forbids setting it.
         if found.gid() != group {
             drop(fchown(file, None, Some(group)));
         }
@@ -201,7 +206,7 @@ impl Folder {
         }
     }
 
-    /// `path` is the file or folder whose rights have counted.
+    /// Classifies an I/O error, and adds the remedy. `path` is the file or folder whose permissions applied.
     fn failure(&self, path: &Path, error: &io::Error) -> RequestError {
         let is_loop = error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error());
         match error.kind() {
@@ -220,7 +225,7 @@ impl Folder {
         }
     }
 
-    /// Who this node is, whose file keeps it out, and the remedy.
+    /// Explains a denied access: this node's uid and groups, the owner and mode of `path`, and the remedy.
     fn accounts(&self, path: &Path) -> String {
         let mut groups = getgroups().unwrap_or_default();
         groups.retain(|group| *group != getegid());

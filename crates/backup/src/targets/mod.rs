@@ -1,4 +1,4 @@
-//! The place where backups are kept, a folder or a bucket of S3, as a plain store of files.
+//! The places where backups can be kept, a folder or a bucket of S3, as plain stores of files.
 
 pub(crate) mod client;
 mod folder;

@@ -29,7 +29,7 @@ pub(crate) enum RequestError {
     Archived,
     #[error("it has more than {} MiB", FILE_BYTES_MAX >> 20)]
     TooLarge,
-    /// This node lacks the right.
+    /// This node lacks the permission.
     #[error("{0}")]
     Denied(String),
     #[error("{0}")]

@@ -27,12 +27,13 @@ pub enum Credentials {
         secret: Secret,
         token: Option<Secret>,
     },
-    /// Those of the machine, the container or the pod. Only this asks the cloud's metadata service.
+    /// The credentials of the machine, the container or the pod. Only this variant contacts the cloud's metadata
+    /// service.
     Role,
 }
 
 impl Target {
-    /// As errors name it.
+    /// The target's name in error messages.
     #[must_use]
     pub fn name(&self) -> String {
         match self {

@@ -1,11 +1,11 @@
-//! The calendar of the node that runs a task, and the marks that it dates.
+//! The wall clock of the node that runs a task.
 
 use std::time::{Instant, SystemTime};
 
-/// Two sound clocks differ by no more: each may be 10 s from the median.
+/// The most that two healthy clocks differ: each may be 10 s from the median.
 pub(crate) const SKEW_MS_MAX: u64 = 20_000;
 
-/// It runs on from one reading, so a step of the machine's clock does not move it.
+/// A wall clock that is read once and then advances monotonically, so a step of the machine's clock does not affect it.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     read_at: Instant,

@@ -9,11 +9,12 @@ use crate::format::manifest::SavedMark;
 use crate::task::clock::SKEW_MS_MAX;
 use crate::task::worker::{Worker, refused};
 
-/// A mark is taken as its call begins, unless the call had to wait for a leader.
+/// A mark counts as taken when its call began, but no earlier than this long before the answer: the call may have
+/// waited for a leader.
 const CALL_MS_MAX: u64 = 1_000;
 
-/// Runs a job that asks for a mark. In a bucket that may be split, dates never go back, so a clock that was ahead holds
-/// them in the future. The mark then gets this node's date too.
+/// Runs a job that asks for a mark. In a bucket that may be split, dates never go back, so they stay in the future
+/// after a clock was ahead. In that case this node's date is saved with the mark too.
 pub(crate) async fn take(worker: &Worker, bucket: BucketId, job: Job) -> Result<(SavedMark, Replies)> {
     let asked_ms = worker.clock.now_ms();
     let replies = worker.call_feed(bucket, job).await?;

@@ -1,5 +1,5 @@
-//! Files of records: names, each with a value or a deletion, as `torc_txn::feed::put_write` writes them. Files are
-//! packed and sent, or fetched and unpacked, while the task goes on.
+//! Files of records: names, each with a value or a deletion, encoded by `torc_txn::feed::put_write`. Files are packed
+//! and uploaded, or downloaded and unpacked, in the background while the task continues.
 
 use std::collections::VecDeque;
 
@@ -10,9 +10,10 @@ use crate::error::{Error, Result};
 use crate::format::manifest::SavedFile;
 use crate::task::worker::Worker;
 
-/// A file ends after so many bytes. A task holds a few of them in memory.
+/// A file ends once it has this many bytes. A task holds a few files in memory.
 const FILE_BYTES: usize = 8 << 20;
-/// A name has 8 bytes or more. A planted file could otherwise unpack to gigabytes of empty records.
+/// The most records in a file, since a name has at least 8 bytes. Without this bound a planted file could unpack to
+/// gigabytes of empty records.
 const RECORDS_MAX: u64 = FILE_BYTES as u64 / 8;
 const UPLOADS_MAX: usize = 2;
 
@@ -29,7 +30,7 @@ pub(crate) struct RecordWriter<'a> {
 pub(crate) struct RecordReader<'a> {
     worker: &'a Worker,
     folder: &'a str,
-    /// The first one is being fetched, once one has been read.
+    /// The files that are still to be read. After the first file, `download` is already fetching the next of these.
     files: &'a [SavedFile],
     download: Option<JoinHandle<Result<bytes::Bytes>>>,
     records: VecDeque<Write>,
@@ -61,7 +62,7 @@ impl<'a> RecordWriter<'a> {
         self.upload(0).await.map(|()| self.files)
     }
 
-    /// Sends what it has, and waits until at most so many files are under way.
+    /// Starts uploading the buffered records, and waits until at most `uploads_max` uploads are running.
     async fn upload(&mut self, uploads_max: usize) -> Result<()> {
         if self.records > 0 {
             let (content, records) = (std::mem::take(&mut self.content), std::mem::take(&mut self.records));
@@ -94,7 +95,7 @@ impl<'a> RecordReader<'a> {
         self.next_if(|_| true).await
     }
 
-    /// The next record, if its name is wanted.
+    /// Takes the next record if `is_wanted` accepts its name, and otherwise leaves it for the next call.
     pub(crate) async fn next_if(&mut self, is_wanted: impl FnOnce(&[u8]) -> bool) -> Result<Option<Write>> {
         while self.records.is_empty()
             && let Some((file, rest)) = self.files.split_first()

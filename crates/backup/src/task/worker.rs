@@ -1,4 +1,4 @@
-//! What a task works with: the archive, its node, its pace and its progress.
+//! What a task works with: the archive, a channel to its node, a rate limit and its progress.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,13 +16,14 @@ use crate::archive::access::Archive;
 use crate::error::{Error, Result};
 use crate::task::clock::Clock;
 
-/// What a record counts towards the pace beside its bytes, for the work of finding it.
+/// Each record counts this much towards the rate limit beside its own bytes, for the work of finding it.
 const RECORD_BYTES: u64 = 100;
-/// A task that has waited for something makes up for no more than this.
+/// A task that has been idle may catch up on the rate limit by at most this much time.
 const BURST: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: u32 = 10_000;
-/// A job that writes and is at least so long loads records. A mark writes too, and must not wait.
+/// A writing job of at least this size is taken to load records, and runs as a bulk request. The job for a mark writes
+/// too, but is short, and must not be throttled.
 const LOAD_BYTES_MIN: usize = 1 << 10;
 
 /// A command for the node, and where its outcome goes.
@@ -30,10 +31,10 @@ pub type Ask = (Command, oneshot::Sender<Outcome>);
 
 pub struct Worker {
     pub archive: Archive,
-    /// The machine's, until a node sets its own.
+    /// The machine's clock, unless the node replaces it with its own.
     pub clock: Clock,
     progress: Arc<Mutex<Progress>>,
-    /// A task bounds what it has under way.
+    /// The channel is unbounded because each task limits its own commands in flight.
     node: mpsc::UnboundedSender<Ask>,
     /// 0 for no limit.
     bytes_per_second: u64,
@@ -41,7 +42,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// It sends `node` the commands that it wants run.
+    /// Creates a worker that sends its commands to `node`.
     #[must_use]
     pub fn new(
         archive: Archive,
@@ -67,7 +68,8 @@ impl Worker {
         self.progress().bytes += bytes;
     }
 
-    /// Waits until the pace allows these records. It counts them second by second, so that the time left is true.
+    /// Waits until the rate limit allows these records. They are added to the progress second by second, so that the
+    /// estimate of the remaining time stays accurate.
     pub(crate) async fn count(&self, records: usize, bytes: usize) {
         let records = records as u64;
         let us = ((bytes as u64 + records * RECORD_BYTES) * 1_000_000).checked_div(self.bytes_per_second);
@@ -80,14 +82,14 @@ impl Worker {
         }
     }
 
-    /// When the pace has made up for so much more work.
+    /// Charges `time` to the rate limit, and returns the instant until which the caller must wait.
     fn pay(&self, time: Duration) -> Instant {
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
         *paid_until = (*paid_until).max(Instant::now() - BURST) + time;
         *paid_until
     }
 
-    /// Repeats a command, which must be safe to repeat, until it is done.
+    /// Runs a command, which must be safe to repeat. While its bucket is unavailable, it is retried until the timeout.
     pub(crate) async fn run(&self, command: &Command) -> Result<Outcome> {
         let give_up_at = Instant::now() + self.archive.timeout;
         loop {
@@ -125,7 +127,7 @@ impl Worker {
         }
     }
 
-    /// The same for a call of the feed, until the leader has not refused it.
+    /// Like `call`, for a job of the change feed. It also retries while the leader can't read a record.
     pub(crate) async fn call_feed(&self, bucket: BucketId, job: Job) -> Result<Replies> {
         let give_up_at = Instant::now() + self.archive.timeout;
         loop {
@@ -145,7 +147,8 @@ pub(crate) fn options() -> Options {
     }
 }
 
-/// Only loads are bulk requests. A reader of the feed must keep up with the bucket's writers, however busy they are.
+/// Only jobs that load records are bulk requests. A reader of the feed is not throttled, since it must keep up with the
+/// bucket's writers, however busy they are.
 fn call(bucket: BucketId, job: Job, is_bulk: bool) -> Command {
     Command::Call(Call {
         bucket,

@@ -21,7 +21,7 @@ pub(in crate::restore) enum Cut {
 }
 
 impl Cut {
-    /// `None` if no moment is wanted. It may read the whole feed.
+    /// Finds the cut for a restore with `--until`; `None` without it. That may read the whole feed.
     pub(in crate::restore) async fn find(worker: &Worker, point: RestorePoint<'_>) -> Result<Option<Self>> {
         let RestorePoint {
             manifest,
@@ -31,7 +31,7 @@ impl Cut {
         let Some(until_ms) = until_ms else { return Ok(None) };
         let (saved, folder) = (source.saved(manifest)?, manifest.folder());
         let mut last = saved.last.clone();
-        // Release 0.3.0 did not note its clock beside a date in the future.
+        // A date long after the backup's end is wrong. Release 0.3.0 saved no `clock_ms` to correct it.
         if last.date_ms() > manifest.ended_ms.saturating_add(SKEW_MS_MAX) {
             last.clock_ms = Some(manifest.ended_ms);
         }
@@ -74,7 +74,8 @@ impl Cut {
         (found.map(Some)).map_err(|outside| Error::Refused(format!("the moment of --until {}", text(outside))))
     }
 
-    /// Dates the next records. Those of a split bucket must end with a whole revision.
+    /// Corrects the dates of the next records, so that those after the cut are later than the moment. In a split
+    /// bucket, `records` must not end within a revision.
     pub(in crate::restore) fn date(&mut self, records: &mut [Record]) {
         match self {
             Self::Whole(cut) => (records.iter_mut()).for_each(|record| record.wall_ms = cut.date_of(record)),

@@ -1,8 +1,9 @@
-//! Places the moment of `--until` in a bucket's feed, and gives each record a date that agrees with that.
+//! Finds the moment of `--until` in a bucket's feed, even if clocks were wrong, and corrects each record's date to
+//! agree with it.
 //!
-//! A record has two times. Its *date* is the leader's calendar, which may have been wrong. The *group's time* is never
-//! wrong, but stands still while the group is down. The *offset* is the date less the group's time. Under right clocks
-//! it therefore never falls, and a date whose offset is out of line with the others was wrong.
+//! A record has two times. Its *date* comes from the leader's wall clock, which may have been wrong. The *group's time*
+//! is never wrong, but stands still while the group is down. The *offset* is the date minus the group's time. Under
+//! correct clocks it therefore never falls, and a date whose offset is out of line with the others was wrong.
 
 pub(super) mod cut;
 mod offsets;

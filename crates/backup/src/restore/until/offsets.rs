@@ -1,11 +1,11 @@
 //! Conversions between dates, group times and offsets, for both kinds of bucket.
 
-/// Offsets that differ by no more come from one clock.
+/// Offsets that differ by no more than this are taken to come from one clock.
 pub(super) const JITTER_MS: u64 = 1_000;
-/// The date of a record that is left out.
+/// The date that is given to a record after the cut, so that it is not loaded.
 pub(super) const LATE: u64 = u64::MAX;
 
-/// A moment that the feed does not have.
+/// On which side of the feed a moment lies, if the feed does not cover it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outside {
     Before,

@@ -1,9 +1,10 @@
-//! The moment in a split bucket. Its feed is not in the order of time, so each change is judged by its own date.
+//! Finds the moment of `--until` in a split bucket. Its feed is not ordered by time, so each change is judged by its
+//! own date.
 //!
-//! Dates there never go back: a clock that was ahead holds them in the future, and one that is behind holds them still.
-//! A mark before the moment and one after it bound each group's offset, and a date outside these bounds is replaced.
-//! Replaced dates need not follow the order of the changes. So a change is also left out if an earlier one in its slots
-//! is, and the parts of a transaction stay together.
+//! In a split bucket dates never go back: after a clock was ahead they stay in the future, and while one is behind they
+//! stand still. A mark before the moment and one after it bound each group's offset, and a date outside these bounds is
+//! replaced. Replaced dates may be out of order. So a change is also left out if an earlier one in its slots is, and
+//! the parts of a transaction stay together.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +20,11 @@ pub(in crate::restore) struct SplitCut {
     until_ms: u64,
     /// The revision of the last mark before the moment.
     early_to: u64,
-    /// No later change has a lower offset.
+    /// The lowest offset that a change after `early_to` can have.
     floor: Option<i128>,
     /// A mark after the moment. No change before it has a higher offset than its group had there.
     ceiling: Option<SavedMark>,
-    /// By slot: a change was left out.
+    /// For each slot, whether a change in it was left out.
     is_stopped: Vec<bool>,
     is_any_stopped: bool,
     has_replaced_dates: bool,
@@ -34,7 +35,7 @@ fn offset_of(mark: &SavedMark) -> i128 {
 }
 
 impl SplitCut {
-    /// `first` and `last` are the backup's marks, and `live` is one of the present.
+    /// `first` and `last` are the backup's marks. `live` is a mark that was just taken of the live bucket.
     pub(super) fn new(
         until_ms: u64,
         first: &SavedMark,
@@ -47,7 +48,7 @@ impl SplitCut {
             until_ms,
             early_to: first.revision,
             floor: None,
-            // A clock that is behind the moment is wrong itself.
+            // A mark dated before the moment comes from a clock that is behind, so it bounds nothing.
             ceiling: Some(end.clone()).filter(|end| until_ms <= end.date_ms().saturating_add(slack_ms)),
             is_stopped: vec![false; SLOTS.into()],
             is_any_stopped: false,
@@ -96,7 +97,7 @@ impl SplitCut {
         if revision <= self.early_to {
             return wall_ms.min(self.until_ms);
         }
-        // The loader refuses a record that can't be read.
+        // An unreadable record needs no care here, since the loader refuses it.
         let written = Vec::from_iter(change.iter().map(|record| record.written().unwrap_or_default()));
         let date_ms = self.bounded(change, &written);
         self.has_replaced_dates |= date_ms != wall_ms;
@@ -119,7 +120,7 @@ impl SplitCut {
         LATE
     }
 
-    /// The change's date, within the bounds.
+    /// The change's date, corrected if its offset lies above `ceiling` or below `floor`.
     fn bounded(&self, change: &[&mut Record], written: &[Written]) -> u64 {
         let times = || change.iter().map(|record| record.time_ms);
         let wall_ms = change[0].wall_ms;
@@ -133,7 +134,7 @@ impl SplitCut {
                 return highest_ms.unwrap_or_else(|| date(times().max().unwrap_or(0), offset_of(end)));
             }
         }
-        // A group may apply its part of a transaction long after the decision.
+        // Take the earliest time, since a group may apply its part of a transaction long after the decision.
         self.raised(wall_ms, times().min().unwrap_or(0))
     }
 

@@ -1,4 +1,5 @@
-//! Feeds that were written under wrong clocks. Times are in seconds, and a right date is `RIGHT` more than the time.
+//! Tests with feeds that were written under wrong clocks. Times are in seconds, and a correct date is the group's time
+//! plus `RIGHT`.
 
 use torc_txn::feed::{Position, Record, put_write};
 
@@ -29,7 +30,7 @@ fn held(revision: u64, time: u64) -> SavedMark {
     }
 }
 
-/// It deletes an item in this slot.
+/// A record of the feed that deletes an item in this slot.
 fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
     let mut payload = vec![1, 1];
     put_write(&mut payload, &[[0, 1], [0, 0], [0, 0]].concat(), None);
@@ -43,7 +44,7 @@ fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
     }
 }
 
-/// How many changes a restore loads. The first and the last pair of a time and a date are marks.
+/// How many changes a restore loads. Each reading is a time and a date; the first and the last are those of marks.
 fn loaded(readings: &[(u64, u64)], until: u64) -> std::result::Result<usize, Outside> {
     let (first, (end_time, now)) = (mark(0, readings[0].0, readings[0].1), readings[readings.len() - 1]);
     let changes = (1..).zip(&readings[1..readings.len() - 1]);

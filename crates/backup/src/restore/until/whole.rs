@@ -1,8 +1,9 @@
-//! The moment in a bucket of one group. Its feed is in the order of time, so a restore stops at one record.
+//! Finds the moment of `--until` in a bucket of one group. Its feed is ordered by time, so a restore stops at one
+//! record.
 //!
-//! The feed falls into *runs* of one offset: a new one begins where the group was down, or a clock has stepped. The
-//! moment is looked up in the run whose dates have it. If there is none, the runs of wrong clocks borrow the offset of
-//! a neighbour.
+//! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a clock has stepped.
+//! The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow the offset
+//! of a neighbour.
 
 use torc_txn::feed::Record;
 
@@ -10,21 +11,22 @@ use crate::format::manifest::SavedMark;
 use crate::restore::until::offsets::{JITTER_MS, LATE, Outside, date, offset};
 use crate::task::clock::SKEW_MS_MAX;
 
-/// Bounds the memory. The last run takes all later records.
+/// Bounds the memory for runs. Beyond it, all later records join the last run.
 const RUNS_MAX: usize = 1 << 16;
 
 pub(super) struct Timeline {
     until_ms: u64,
     /// Never empty.
     runs: Vec<Run>,
-    /// The feed up to here belongs to the pages.
+    /// The revision of the backup's first mark. The feed up to it only completes the pages, and is always loaded.
     first_revision: u64,
     last_wall_ms: u64,
     /// How far the moment may lie after the last run.
     slack_ms: u64,
 }
 
-/// Records up to `early_to` are loaded, and none from `late_from` on. The group's time decides for those between.
+/// Revisions up to `early_to` are loaded, and none from `late_from` on. For those between, the group's time plus
+/// `offset` decides.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::restore) struct WholeCut {
     until_ms: u64,
@@ -47,7 +49,7 @@ struct Reading {
 struct Run {
     first: Reading,
     last: Reading,
-    /// The readings on both sides of the moment.
+    /// The run's last reading up to the moment; `late` is its first reading after the moment.
     early: Option<Reading>,
     late: Option<Reading>,
 }
@@ -88,7 +90,7 @@ impl Timeline {
 
     pub(super) fn on_record(&mut self, record: &Record) {
         let revision = record.position.revision;
-        // The pool repeats its last date while the clock is behind that.
+        // A repeated date is no reading: the tables' bucket repeats its last date while the clock is behind that.
         if revision > self.first_revision && record.wall_ms != self.last_wall_ms {
             self.last_wall_ms = record.wall_ms;
             self.add(Reading {
@@ -105,7 +107,8 @@ impl Timeline {
         self.add(Reading::of_mark(mark));
     }
 
-    /// A mark of this moment. The node that took the request may have a faster clock than the leader.
+    /// Adds a mark that was just taken. The moment may lie a little after it, since the node that took the request may
+    /// have a faster clock than the leader.
     pub(super) fn on_present(&mut self, mark: &SavedMark) {
         self.on_mark(mark);
         self.slack_ms = SKEW_MS_MAX;
@@ -190,7 +193,8 @@ impl Timeline {
         }
     }
 
-    /// The offset of each run, or that of the next right one if its clock was wrong. That dates it late, not early.
+    /// The offset of each run. A run whose clock was wrong gets that of the next correct run, which errs towards later
+    /// dates.
     fn right_offsets(&self, now_ms: u64) -> Vec<i128> {
         let (skew, present_ms) = (i128::from(SKEW_MS_MAX), now_ms.saturating_add(SKEW_MS_MAX));
         // If the moment itself is in the future, the present clock is behind, and proves no other one wrong.

@@ -17,7 +17,7 @@ use crate::targets::s3::retry::Retrying;
 use crate::targets::s3::variables::{self, Variables};
 use crate::targets::settings::{Credentials, Target};
 
-/// Of what the library and the server say in an error.
+/// An error message of the library or the server is cut to this length.
 const MESSAGE_CHARS_MAX: usize = 900;
 
 /// S3's error codes, and what cures them.
@@ -46,13 +46,13 @@ const REMEDIES: [(&[&str], &str); 6] = [
 
 pub(crate) struct S3Bucket {
     s3: AmazonS3,
-    /// Empty, or with a slash at its end.
+    /// The prefix of all keys: empty, or ending in a slash.
     prefix: String,
     time_max: Duration,
 }
 
 impl S3Bucket {
-    /// No connection is made yet.
+    /// Configures the client. No connection is made yet.
     pub(crate) fn open(
         target: &Target,
         variables: &Variables,
@@ -85,7 +85,8 @@ impl S3Bucket {
             tls: tls.clone(),
             proxies: Proxies::new(variables, variables::endpoint_of(&builder).as_deref()),
         };
-        // The library counts its retries, and skips some failures that pass. `Retrying` goes by time.
+        // The library's own retries are off: it limits them by count, and gives up on some transient failures.
+        // `Retrying` limits them by time.
         let no_retries = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
@@ -145,7 +146,7 @@ impl S3Bucket {
     pub(crate) async fn peek(&self, path: &str) -> RequestResult<()> {
         let first_byte = GetOptions::new().with_range(Some(0..1));
         match self.ask(self.s3.get_opts(&self.key(path), first_byte)).await {
-            // The server has sent the whole file.
+            // The server has ignored the range and sent the whole file, so the file is readable.
             Err(RequestError::Other(why)) if why.contains("non-partial response") => Ok(()),
             other => other.map(drop),
         }
@@ -159,7 +160,7 @@ impl S3Bucket {
         self.ask(self.s3.delete(&self.key(path))).await
     }
 
-    /// Hands over each page. Nothing is assumed of the order of keys.
+    /// Lists the keys that begin with `below`, and passes each page to `take`. The keys may come in any order.
     async fn list(
         &self,
         below: &str,
@@ -223,7 +224,7 @@ impl S3Bucket {
 }
 
 fn failure(error: &object_store::Error) -> RequestError {
-    // After its message, S3 repeats parts of the request, such as the session token.
+    // Cut the text after S3's message: the rest repeats parts of the request, such as the session token.
     let text = error.to_string();
     let end = ["</Message>", "</Code>"]
         .iter()

@@ -1,5 +1,5 @@
-//! One attempt at an HTTP request, on the hyper and rustls that the server has anyway. Each has a connection of its
-//! own: most carry megabytes.
+//! One attempt at an HTTP request, using hyper and rustls, which the server links anyway. Each attempt opens its own
+//! connection: most requests carry megabytes, so a pool would save little.
 
 use std::error::Error;
 use std::io;
@@ -24,7 +24,7 @@ use crate::format::sealing::FILE_BYTES_MAX;
 use crate::targets::s3::proxy::{Address, Proxies, Proxy, address_of};
 use crate::targets::s3::silence::IdleTimeoutStream;
 
-/// For each address of a host.
+/// The timeout for connecting to each of a host's addresses.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 const TRUST: &str = "put the certificate of its CA into `backup.ca_file`";
 
@@ -48,7 +48,7 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Connector {
-    /// Fails once no byte has moved for `silence_max`.
+    /// Sends the request and reads the whole answer. Fails once no byte has moved for `silence_max`.
     pub(super) async fn send(&self, mut request: HttpRequest, silence_max: Duration) -> Result<Response<Bytes>, Fault> {
         let uri = request.uri().clone();
         let authority = uri.authority().ok_or_else(|| permanent("the URL has no host"))?;
@@ -108,7 +108,7 @@ impl Connector {
 }
 
 impl Fault {
-    /// Says that it was met at a proxy.
+    /// Adds to the message that the fault occurred at this proxy.
     fn of(self, proxy: &Proxy) -> Self {
         let Address { host, port } = address_of(&proxy.uri);
         let told = |why| format!("at the proxy {host}:{port}: {why}");
@@ -203,7 +203,7 @@ fn handshake_fault(error: &io::Error) -> Fault {
     Fault::Permanent(format!("{error}; {remedy}"))
 }
 
-/// With its causes, which hyper leaves out of its own text.
+/// A transient fault whose message includes the error's causes, which hyper leaves out of its own text.
 fn transient(error: &(dyn Error + 'static)) -> Fault {
     let causes = std::iter::successors(Some(error), |&error| error.source());
     Fault::Transient(Vec::from_iter(causes.map(ToString::to_string)).join(": "))

@@ -1,6 +1,6 @@
 //! Checks a page of ListObjectsV2 before `object_store` reads it. The library fails a whole page for one key that is
-//! no path to it, such as `logs//a`. It also takes any XML for an empty list, and a list that is cut short for a whole
-//! one, by which files would look unneeded.
+//! not a valid path, such as `logs//a`. It also mistakes any XML for an empty list, and a truncated list for a complete
+//! one, which would make files look unneeded.
 
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@ use crate::targets::s3::variables::Variables;
 
 #[derive(Clone, Debug)]
 pub(super) struct Proxies {
-    /// An error counts only once a request needs that proxy.
+    /// An invalid variable is reported only when a request needs that proxy.
     for_https: Option<Result<Proxy, String>>,
     for_http: Option<Result<Proxy, String>>,
     exceptions: String,
@@ -42,16 +42,17 @@ impl Proxies {
     }
 
     /// # Errors
-    /// The variable of the proxy that it should take can't be used.
+    /// The request needs a proxy, and that proxy's variable is invalid.
     pub(super) fn choose(&self, uri: &Uri) -> Result<Option<&Proxy>, String> {
         let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| address_of(endpoint) == address_of(uri));
         let Address { host, port } = address_of(uri);
-        // Plain text for this machine must not leave it.
+        // An unencrypted request to this machine must not leave it through a proxy.
         let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let proxy = match uri.scheme_str() {
             Some("https") => &self.for_https,
             _ if is_for_s3 && !is_local => &self.for_http,
-            // This asks for the credentials of the machine or the container, which a proxy must not see.
+            // Any other unencrypted request is either local or asks for the machine's or container's credentials, which
+            // a proxy must not see.
             _ => return Ok(None),
         };
         let mut exceptions = self.exceptions.split([',', ' ']);
@@ -70,7 +71,7 @@ impl Proxy {
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         let (user, authority) = rest.rsplit_once('@').unwrap_or(("", rest));
         let uri: Uri = format!("{}://{authority}", scheme.to_ascii_lowercase()).parse().ok()?;
-        // `USER:PASSWORD` alone would pass for a host and a port, and errors name those.
+        // Without this check `USER:PASSWORD` alone would parse as a host and a port, which error messages show.
         let has_bad_port = uri.port().is_none() && uri.authority()?.as_str() != uri.host()?;
         if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host()?.is_empty() || has_bad_port {
             return None;
@@ -86,7 +87,7 @@ impl Proxy {
     }
 }
 
-/// Reads a text as the variables of proxies. For the fuzzer.
+/// Parses a text as a proxy's URL and as `no_proxy`. For the fuzzer.
 pub(crate) fn read_untrusted(text: &str) {
     let (proxy, exceptions) = text.split_once('\n').unwrap_or((text, text));
     drop(Proxy::parse(proxy));
@@ -113,7 +114,8 @@ pub(super) fn address_of(uri: &Uri) -> Address {
     }
 }
 
-/// An exception is `*`, a network, or an address or a domain with an optional port.
+/// Whether an entry of `no_proxy` matches the host. An entry is `*`, a network, or an address or domain with an
+/// optional port.
 fn covers(exception: &str, host: &str, port: u16) -> bool {
     let name = exception.strip_suffix(&format!(":{port}")).unwrap_or(exception);
     let name = name.trim_matches(['[', ']']);

@@ -16,7 +16,8 @@ use crate::format::sealing::random;
 use crate::targets::s3::connector::{Connector, Fault, is_transient};
 use crate::targets::s3::listing::readable_page;
 
-/// An outage of this length fails no request. One attempt may take as long: a file of 8 MiB passes at 70 KB/s.
+/// Requests are retried for this long, so a shorter outage fails none. A single attempt may also take this long, which
+/// is enough for a file of 8 MiB at 70 KB/s.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// The first attempt ends after this much silence. Each later one waits twice as long, for the sake of slow servers.
 const FIRST_SILENCE: Duration = Duration::from_secs(10);
@@ -38,12 +39,14 @@ impl Retrying {
         Self { connector, outage_max }
     }
 
-    /// The last answer, which may be a refusal.
+    /// Sends the request until it gets a final answer or the time is up. Returns the last answer, which may be a
+    /// refusal.
     async fn send_with_retries(&self, request: &HttpRequest) -> Result<Response<Bytes>, String> {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let mut silence = FIRST_SILENCE.min(self.outage_max / 3);
         loop {
-            // An attempt that began during the outage may hang beyond its end.
+            // Decide this before the attempt: one that began during the outage may hang beyond its end, and is then
+            // repeated.
             let is_last = began.elapsed() >= self.outage_max;
             let attempt = timeout(self.outage_max, self.connector.send(request.clone(), silence)).await;
             let late = |_| Err(Fault::Transient(format!("no answer in {:.0?}", self.outage_max)));
@@ -54,7 +57,7 @@ impl Retrying {
                 Err(Fault::Transient(why) | Fault::Permanent(why)) => return Err(why),
             };
             if pause == FIRST_PAUSE {
-                // The URL is left out: that of a request for credentials holds a token.
+                // The URL is not logged, since that of a request for credentials contains a token.
                 tracing::info!(host = request.uri().host(), why, "a request of a backup is repeated");
             }
             // The jitter keeps the nodes from returning all at once.

@@ -1,10 +1,10 @@
-//! The environment variables that bear on S3. A setting that is given beats them.
+//! The environment variables that affect S3. Torc's own settings take precedence over them.
 
 use std::collections::BTreeMap;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 
-/// One that is empty counts as unset.
+/// The process's environment. An empty variable counts as unset.
 pub(crate) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
@@ -22,15 +22,17 @@ impl Variables {
         self.0.get(name).map(String::as_str)
     }
 
-    /// What the `AWS_` variables say, for the credentials of a role. `endpoint` is the setting, or empty.
+    /// A builder configured from the `AWS_` variables, for `Credentials::Role`. `endpoint` is `backup.endpoint`, or
+    /// empty.
     ///
     /// # Errors
-    /// Only the metadata service could give credentials, and it must not be asked.
+    /// Only the metadata service could supply credentials, and `AWS_EC2_METADATA_DISABLED` forbids asking it.
     pub(super) fn builder(&self, bucket: &str, endpoint: &str) -> Result<AmazonS3Builder, String> {
         let names_bucket = endpoint.contains(&format!("://{bucket}."));
         let is_overruled = |key: &Key| match key {
             Key::Endpoint | Key::S3Endpoint => !endpoint.is_empty(),
-            // With this style the library takes the endpoint for the bucket, and ignores the one in `backup.to`.
+            // With virtual-hosted style the library takes the bucket from the endpoint, and ignores the one in
+            // `backup.to`.
             Key::VirtualHostedStyleRequest => !endpoint.is_empty() && !names_bucket,
             _ => false,
         };
@@ -42,7 +44,7 @@ impl Variables {
                 builder = builder.with_config(key, value);
             }
         }
-        // The name that AWS's own tools know.
+        // AWS's own tools use this name for the variable, so it is honoured too.
         if let Some(url) = self.get("AWS_EC2_METADATA_SERVICE_ENDPOINT") {
             builder = builder.with_metadata_endpoint(url.trim_end_matches('/'));
         }
@@ -65,7 +67,8 @@ pub(super) fn endpoint_of(builder: &AmazonS3Builder) -> Option<String> {
     (builder.get_config_value(&Key::S3Endpoint)).or_else(|| builder.get_config_value(&Key::Endpoint))
 }
 
-/// True if it has none of the sources that `AmazonS3Builder::build` prefers.
+/// True if the builder has none of the sources of credentials that `AmazonS3Builder::build` prefers to the metadata
+/// service.
 fn asks_metadata_service(builder: &AmazonS3Builder) -> bool {
     let sources: [&[Key]; 5] = [
         &[Key::AccessKeyId],
