@@ -1,4 +1,4 @@
-//! The boot state: what the disk says when a node starts, read once before the first operation. One durable commit
+//! The boot state: what a starting node reads from the disk, once, before its first operation. One durable commit
 //! counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
 
 use std::io;
@@ -20,7 +20,7 @@ pub(crate) fn boot(
     raft_logs: &mut RaftLogs,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
-    // A read that merely fails is no damage: `--rebuild` would set sound data aside.
+    // A read that merely fails must not be reported as damage, or `--rebuild` would set intact data aside.
     let unread = |error, what| match error {
         StoreError::Damaged => OpenError::damaged(dir, what),
         error => OpenError::io(dir)(io::Error::other(error)),

@@ -17,10 +17,10 @@ use crate::api::options::StoreOptions;
 use crate::disk::files::open;
 use crate::wal::format::Salt;
 
-/// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's
-/// log.
+/// The version of the on-disk format that this release writes. It also rises when the cluster group's rules change,
+/// since a start replays that group's log.
 pub const FORMAT: u32 = 7;
-/// Data of format 1, which was another storage engine's.
+/// The folder in which format 1 kept its data, with another storage engine.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
 const BEGINNING: &str = "torc-store\nformat ";
@@ -28,12 +28,10 @@ const BEGINNING: &str = "torc-store\nformat ";
 const UNFINISHED: &str = "identity.new";
 const STORE: &str = "store";
 
-/// Where the log is in a data directory.
 pub(crate) fn log_dir(dir: &Path) -> PathBuf {
     dir.join(STORE).join("log")
 }
 
-/// Where the tables are.
 pub(crate) fn tables_dir(dir: &Path) -> PathBuf {
     dir.join(STORE).join("tables")
 }
@@ -43,7 +41,7 @@ pub(crate) fn tables_dir(dir: &Path) -> PathBuf {
 pub(crate) struct Directory {
     dir: PathBuf,
     _lock: Lock,
-    /// A store is being made in it.
+    /// The directory held no store, so one is being created.
     pub is_new: bool,
     pub salt: Salt,
 }
@@ -64,7 +62,7 @@ impl Directory {
     pub(crate) fn claim(options: &StoreOptions) -> Result<Self, OpenError> {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
-        // Taking the lock writes to its file, and the directory of another release is to stay as it is.
+        // Refuse another release's directory before taking the lock, which would write to a file in it.
         if format_of(&dir).is_some_and(|format| format != FORMAT) {
             salt_if_ours(options)?;
         }
@@ -92,14 +90,14 @@ impl Directory {
         Ok(())
     }
 
-    /// Undoes [`Self::complete`]: the next start makes the store anew, under any name.
+    /// Undoes [`Self::complete`]: the next start creates a new store, for any cluster and node.
     pub(crate) fn disown(&self) -> io::Result<()> {
         std::fs::rename(self.dir.join(IDENTITY), self.dir.join(UNFINISHED))?;
         File::open(&self.dir)?.sync_all()
     }
 }
 
-/// Removes what an interrupted start has left, and writes an identity that is not in force yet.
+/// Removes what an interrupted start has left, and writes a new identity file under its temporary name.
 fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
     let StoreOptions { dir, cluster, node, .. } = options;
     if dir.join(STORE).exists() {
@@ -112,14 +110,15 @@ fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
     File::open(dir)?.sync_all().map(|()| salt)
 }
 
-/// Checks whether a store can be opened there, as far as that is possible read-only: a process may have it open.
+/// Checks whether a store can be opened in `options.dir`. It only reads and takes no lock, so another process may have
+/// the store open.
 ///
 /// # Errors
 /// Those of [`crate::Store::open`], except for damaged files.
 pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
     let dir = &options.dir;
     salt_if_ours(options)?;
-    // A directory that is not there yet is made in the nearest one that is.
+    // A missing directory will be created in its nearest existing ancestor, so that must be writable.
     let nearest = dir.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
     rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK)
         .map_err(|error| OpenError::io(nearest)(error.into()))
@@ -142,7 +141,8 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = next_aside(dir);
     let work = || -> io::Result<()> {
         std::fs::create_dir(&aside)?;
-        // In this order: data without an identity are refused, never taken for another node's.
+        // The identity moves first: after a crash, data without an identity are refused, and never taken for another
+        // node's.
         for name in [IDENTITY, STORE, OLD_ENGINE] {
             match std::fs::rename(dir.join(name), aside.join(name)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),

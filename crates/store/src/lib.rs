@@ -1,11 +1,11 @@
-//! Torc's storage engine, an LSM tree that keeps one node's records (`docs/internals/storage.md`). In reading order:
+//! Torc's storage engine, an LSM tree that keeps one node's records (`docs/internals/storage.md`). Here a *name* is a
+//! storage key, a *fact* is a piece of the node's `metadata`, and a *merge* is a compaction. In reading order:
 //!
-//! 1. **Write-ahead log**, `wal`: every commit goes here first, as do node metadata ("facts", `meta`) and `raft_logs`.
-//! 2. **Memtables** map each storage key ("name") to its place in the WAL: `memtable`, `unflushed`.
-//! 3. **Sorted tables**: `tables`. Reads try the memtables first, then the tables: `loads`, `read_ahead`, `scan`.
-//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`, `shrink`. `health` reserves disk space for them.
-//! 5. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From damage: `scrub`, `read_errors`, `salvage`.
-//! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
+//! 1. **Write-ahead log**, `wal`: every `commit` goes here first, as do Raft logs. Memtables map names into it.
+//! 2. **Sorted tables**: `tables`. `reads` try the cache in `memory`, then the memtables, then the tables.
+//! 3. **Flush and compaction**: `maintenance`, which also reserves disk space for them.
+//! 4. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From corruption: `damage`.
+//! 5. `store` joins the parts, and starts the threads.
 
 #![warn(unreachable_pub)]
 

@@ -16,17 +16,17 @@ use torc_core::model::storage::{
 use crate::base::checksum::without_sum;
 use crate::wal::format::Batch;
 
-/// The version that is written.
+/// The version of the facts' encoding.
 const VERSION: u8 = 1;
-/// What the names of facts begin with: the bucket of no record.
+/// The prefix of all facts' names. It is a bucket id that no bucket has.
 const FACTS: [u8; 4] = [0xff; 4];
-/// The clock's mark is stored as the boots of this peer, which no cluster has. Release 0.3.0 takes a fact of an unknown
-/// kind for damage, but ignores an unknown peer, so a node can be downgraded.
+/// The clock's mark is stored in the form of a peer's boots, under this node id that no cluster has. That lets a node
+/// be downgraded: release 0.3.0 takes a fact of an unknown kind for damage, but ignores an unknown peer.
 const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
 /// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
 
-/// What a fact becomes on disk.
+/// An encoded fact.
 ///
 /// ```text
 /// name:  | ff ff ff ff | kind u8 | of what |
@@ -43,12 +43,12 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// h  a partition's head     its name                    cleared at
 /// g  a GC generation        partition u16, bucket u32   pinned, collected, epoch
 /// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
-/// k  a hint                 node u32, a name            since                            the stored form of the record
+/// k  a hint                 node u32, a name            since                            the encoded record
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct StoredFact {
     name: Vec<u8>,
-    /// Empty: the fact is removed.
+    /// Empty if the fact is removed.
     value: Vec<u8>,
 }
 
@@ -74,7 +74,7 @@ impl StoredFact {
     }
 }
 
-/// Where all facts are.
+/// The range that holds the names of all facts.
 pub(crate) fn range() -> Range {
     Range {
         bucket: BucketId(u32::MAX),
@@ -83,12 +83,11 @@ pub(crate) fn range() -> Range {
     }
 }
 
-/// True if it is the name of a fact.
 pub(crate) fn is_fact(name: &[u8]) -> bool {
     name.starts_with(&FACTS)
 }
 
-/// The stored form of what the core asks to keep.
+/// Encodes a piece of metadata that the core asks to keep.
 pub(crate) fn stored(meta: &Meta) -> StoredFact {
     match meta {
         Meta::Incarnation(incarnation) => StoredFact::new(b'i', &[], &[*incarnation], &[]),
@@ -125,14 +124,14 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
     }
 }
 
-/// The stored form of a clean-shutdown marker, and of the Merkle trees that belong to it.
+/// Encodes a clean-shutdown marker, with the Merkle trees that belong to it.
 pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> StoredFact {
     let words = [marker.actor_epoch.0, marker.key_epoch, marker.hlc.0, marker.incarnation];
     StoredFact::new(b'm', &[], &words, trees)
 }
 
-/// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was
-/// cleared.
+/// Encodes the time at which a partition was cleared. This fact is written along with the partition's head record, so
+/// that damage to that record can't bring back what was cleared.
 pub(crate) fn stored_head(head: &Write) -> StoredFact {
     match head.record.as_ref().and_then(|record| record.as_lww()) {
         Some(lww) if lww.cleared_at > Hlc::ZERO => StoredFact::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
@@ -154,10 +153,10 @@ fn of_hint(replica: NodeId, name: &RecordKey) -> Vec<u8> {
     [&replica.0.to_be_bytes(), name.as_bytes()].concat()
 }
 
-/// All facts, as they are read.
+/// Collects the facts while they are read at startup.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
-    /// What the core is to know.
+    /// What the core is told at startup.
     pub state: BootState,
     last_boots: Vec<Boot>,
 }
@@ -187,7 +186,7 @@ impl Facts {
         [stored(&Meta::Incarnation(incarnation)), boot, no_marker]
     }
 
-    /// Notes a fact; `None` if it is damaged.
+    /// Decodes a fact and adds it. `None` if it is damaged.
     pub(crate) fn read(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
         let (&kind, of_what) = name.strip_prefix(&FACTS)?.split_first()?;
         let number = || Some(u32::from_be_bytes(*of_what.first_chunk()?));

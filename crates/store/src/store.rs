@@ -44,15 +44,16 @@ use crate::wal::unflushed::IndexedSegment;
 /// hops.
 const INLINE_SCAN_RECORDS: u32 = 64;
 
-/// A long commit finds the cached records of so many writes together.
+/// A long commit prefetches the cached records of this many writes at a time.
 const PREFETCHED_WRITES: usize = 32;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
 
-/// An open store and what it found.
+/// An open store, and what it has read at startup.
 pub struct Opened {
     pub store: Store,
-    /// For the core. The incarnation is already durable and counted up, the marker already durably deleted.
+    /// The boot state for the core. The incarnation has already been incremented, and the clean-shutdown marker
+    /// deleted, both durably.
     pub boot: BootState,
 }
 
@@ -76,7 +77,7 @@ pub struct Store {
     cache_hits: u64,
     cache_misses: u64,
     records_written: u64,
-    // Last, so that the lock outlives everything else.
+    // The last field, so that the directory's lock is released after everything else is dropped.
     directory: Directory,
 }
 
@@ -166,7 +167,7 @@ impl Store {
         Ok(())
     }
 
-    /// Performs an operation. `Some`: its answer. `None`: the answer comes through [`Completions::stored`].
+    /// Performs an operation. Returns its answer, or `None` if that will come through [`Completions::stored`].
     pub fn submit(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let reply = self.gather(token, op);
         self.write_out();
@@ -257,9 +258,9 @@ impl Store {
         }
     }
 
-    /// Stops cleanly: writes what was submitted, then durably stores the marker and its Merkle trees. Nothing may be
-    /// asked of the store afterwards. The other threads are joined only on drop, since a merge does not notice a stop
-    /// while it only drops records.
+    /// Stops cleanly: writes what was submitted, then durably stores the clean-shutdown marker and its Merkle trees.
+    /// The store must not be used afterwards. The threads other than the writer are joined only on drop, since a merge
+    /// does not notice a stop while it only drops records.
     ///
     /// # Errors
     /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor
@@ -274,7 +275,8 @@ impl Store {
         Ok(())
     }
 
-    /// Closes a store that holds nothing, because its node never had a cluster. Any node may have the directory then.
+    /// Closes a store that holds nothing, because its node never had a cluster. Afterwards any node may use the
+    /// directory.
     ///
     /// # Errors
     /// If the file system fails.
@@ -309,13 +311,14 @@ impl Store {
         self.shared.tables.allow_rests(has_clients && !is_space_short);
     }
 
-    /// The faults in force, to be changed.
+    /// The injected faults, which the caller may change.
     pub fn faults(&self) -> MutexGuard<'_, Faults> {
         lock(&self.shared.faults)
     }
 
-    /// Writes to memory at once, and to the log what is to be on disk. The core asks for no record with a commit on the
-    /// way, and after a failed commit for none at all, so the cache may know the new record already now.
+    /// Applies the writes to `memory` buckets at once, and queues the others for the log. The cache is updated before
+    /// the commit is durable. That is safe because the core reads no record while a commit of it is in flight, and none
+    /// at all after a commit has failed.
     fn commit(&mut self, token: Token, writes: &[Write], durability: Durability, is_cold: bool) -> Option<StoreReply> {
         let are_in = |class| writes.iter().filter(move |write| write.class == class);
         if are_in(StorageClass::Memory).next().is_some() {
@@ -336,7 +339,7 @@ impl Store {
                 }
             }
         });
-        // Nobody else holds the cache's record then, and its memory is used again.
+        // Drop the lent record, so that the cache is its only owner and can overwrite it in place.
         self.lent = None;
         for (at, write) in writes.iter().enumerate() {
             if !is_cold && at % PREFETCHED_WRITES == 0 && writes.len() >= PREFETCHED_WRITES {
@@ -346,7 +349,8 @@ impl Store {
             if write.class != StorageClass::Disk {
                 continue;
             }
-            // Few removed records are asked for again, and a million that expire would evict all others.
+            // Removals are not cached: few removed records are read again, and a million that expire would evict all
+            // others.
             match write.record.as_deref().filter(|_| !is_cold) {
                 Some(record) => self.cache.put(&write.key, record),
                 None => self.cache.forget(&write.key),
@@ -365,8 +369,8 @@ impl Store {
         self.fit_cache();
     }
 
-    /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of
-    /// tables. Filters give way to those records too.
+    /// Shrinks the record cache by what must stay in memory: the records of `memory` buckets, and the filters and
+    /// indexes of tables. Those records also reduce the memory for filters.
     fn fit_cache(&mut self) {
         let for_filters = Tables::filter_bytes_max(self.budget.block_cache).saturating_sub(self.memory.bytes);
         self.shared.tables.keep_filters_within(for_filters);
@@ -377,7 +381,8 @@ impl Store {
         self.cache.set_bytes_max(share.saturating_sub(bytes).max(share / 16));
     }
 
-    /// A few records of one key are read inline, unless there are many such scans at a time.
+    /// Scans a range. A client's scan of a few records under one key is done inline, and any other goes to a reader
+    /// thread.
     fn scan(
         &mut self,
         token: Token,
@@ -388,7 +393,7 @@ impl Store {
         is_background: bool,
     ) -> Option<StoreReply> {
         let end = range.end.as_deref().unwrap_or_default();
-        // Names begin with bucket and hash.
+        // The first 12 bytes of a name are its bucket and its key's hash, so this range lies within one key.
         if !is_background && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(INLINE_SCAN_RECORDS);
             let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
@@ -409,7 +414,7 @@ impl Store {
         None
     }
 
-    /// Reads inline unless that would wait for the disk: it costs less than two thread hops.
+    /// Reads a record inline, which costs less than two thread hops, unless that would wait for the disk.
     fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
         if let Some(record) = self.at_hand(&key, class) {
             return Some(StoreReply::Record(record.cloned()));
@@ -422,8 +427,8 @@ impl Store {
         None
     }
 
-    /// Must see every answer of [`Completions::stored`] before anybody else does: it caches a loaded record, and lets
-    /// groups release their segments. Returns the other operations that have the same answer.
+    /// Must be called with every answer of [`Completions::stored`] before it is used: this caches a loaded record, and
+    /// lets the Raft logs release their segments. Returns the other operations that get the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.raft_logs.answered(token, reply, &self.shared);
@@ -444,8 +449,8 @@ impl Store {
         others
     }
 
-    /// Tells all threads to end. Gives back the writer if all went well. A thread that panicked is a bug, as it is
-    /// here.
+    /// Tells all threads to end, and waits for the writer. Returns the writer unless the store is out of service. If
+    /// the writer has panicked, this panics too.
     fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();
@@ -496,7 +501,7 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {
-            // The watch need not finish its pause.
+            // Wake the health watchdog and the prober from their pauses.
             thread.thread().unpark();
             thread.join().expect("no panic");
         }

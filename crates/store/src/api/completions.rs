@@ -3,7 +3,7 @@
 use torc_core::base::id::Token;
 use torc_core::model::storage::{StoreHealth, StoreReply};
 
-/// Where answers go; called from the store's threads.
+/// Receives the store's answers and health reports. It is called from the store's threads.
 pub trait Completions: Send + Sync + 'static {
     /// Answers to operations for which [`crate::Store::submit`] returned `None`, a whole batch at once. Whatever is
     /// left in `batch` is dropped. The store's internal notifications come this way too, so [`crate::Store::answered`]

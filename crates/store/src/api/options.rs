@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Below this no sensible split exists; the budget is then taken to be this.
+/// A smaller memory budget can't be split sensibly, so it is raised to this.
 const MEMORY_BYTES_LEAST: u64 = 8 << 20;
-/// What a node needs beside its caches, however small they are.
+/// The memory that a node needs beside its caches, however small those are.
 const BESIDE_BYTES: u64 = 64 << 20;
 
 /// What [`crate::Store::open`] needs to know.
@@ -17,7 +17,7 @@ pub struct StoreOptions {
     pub cluster: String,
     /// This node's name; a directory of another node is refused.
     pub node: String,
-    /// One budget for record cache, block cache, names in the log and `memory` buckets, in bytes.
+    /// One budget for the record cache, the block cache, memtables and `memory` buckets, in bytes.
     pub memory_bytes_max: u64,
     /// How often `buffered` commits are synced.
     pub sync_interval: Duration,
@@ -25,24 +25,23 @@ pub struct StoreOptions {
     pub free_space_bytes_min: u64,
 }
 
-/// What a sync does.
+/// An injected fault of the write-ahead log's syncs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum FsyncFault {
-    /// It syncs.
+    /// Syncs work normally.
     #[default]
     Ok,
-    /// It fails: the batch is written, but not known to be durable.
+    /// A sync fails: the batch is written, but not known to be durable.
     Fail,
-    /// It claims to have synced: the batch stays in this process, and a kill loses it.
+    /// A sync only claims success: the batch stays in this process, and a kill loses it.
     Lie,
-    /// It syncs after this long.
+    /// A sync is delayed by this long.
     Slow(Duration),
 }
 
 /// Injected faults, for tests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Faults {
-    /// What syncs do.
     pub fsync: FsyncFault,
     /// The pretended free space beyond what the store needs; `None` asks the file system. Writes still go to the disk.
     pub free_bytes: Option<u64>,
@@ -50,16 +49,17 @@ pub struct Faults {
     pub read_delay: Duration,
 }
 
-/// How the memory is split, in bytes. An eighth, of small budgets a quarter, is left for buffers, indexes and what the
-/// allocator keeps. Of the rest the record cache gets half, because a hit there is far cheaper than any read of a
-/// table; blocks get a quarter; the names of at most four segments of the log get a sixteenth each.
+/// How the memory is split, in bytes. An eighth (of small budgets a quarter) is left for buffers, indexes and the
+/// allocator's overhead. Of the rest, the record cache gets half, because a hit there is far cheaper than any read of a
+/// table. The block cache gets a quarter, and each of at most four memtables a sixteenth.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
-    /// Decoded records with keys and bookkeeping. `memory` buckets take from it; if they need more, the store is full.
+    /// For decoded records with their keys and bookkeeping. `memory` buckets take from this share; if they need more,
+    /// the store is full.
     pub record_cache: u64,
-    /// Blocks of tables.
+    /// For cached blocks of tables.
     pub block_cache: u64,
-    /// Names of one segment of the log; the writer waits before a fifth would exist.
+    /// For one memtable. The writer stalls before a fifth would exist.
     pub names: usize,
 }
 

@@ -12,7 +12,7 @@ pub const SYNC_BUCKET_BOUNDS_US: [u64; 15] = [
 pub struct SyncTimes {
     /// Batches per bucket of [`SYNC_BUCKET_BOUNDS_US`]; not cumulative.
     pub buckets: [u64; 16],
-    /// Their time together, in microseconds.
+    /// The total time of all batches, in microseconds.
     pub sum_us: u64,
 }
 
@@ -21,37 +21,38 @@ pub struct SyncTimes {
 pub struct StoreStats {
     /// Tables and log on disk, in bytes.
     pub disk_bytes: u64,
-    /// The log among them, in bytes.
+    /// The write-ahead log's share of `disk_bytes`.
     pub log_bytes: u64,
     /// Free space of the file system, in bytes.
     pub free_bytes: u64,
-    /// With less than this clients' values are refused: `free_space_min`, and what flushes and merges may need.
+    /// With less free space than this, clients' values are refused. It is `free_space_min` plus what flushes and merges
+    /// may need.
     pub free_bytes_min: u64,
     /// Weight of the record cache, in bytes.
     pub cache_bytes: u64,
-    /// Records in it, absent ones included.
+    /// Entries of the record cache, including those for records that are known to be absent.
     pub cache_entries: u64,
-    /// Reads that it answered.
+    /// Reads that the record cache answered.
     pub cache_hits: u64,
     /// Reads that went to the log or to tables.
     pub cache_misses: u64,
     /// Weight of the records of `memory` buckets, in bytes.
     pub memory_bytes: u64,
-    /// Names that are in no table yet, in bytes.
+    /// The memory of all memtables, in bytes.
     pub names_bytes: u64,
-    /// Commits and facts answered as done.
+    /// Commits that succeeded, of records or of metadata.
     pub commits: u64,
     /// Records written.
     pub records_written: u64,
     /// Batches that carried the commits.
     pub batches: u64,
-    /// Batches and intervals that were synced.
+    /// Syncs of the write-ahead log, whether a commit asked for them or the sync interval had passed.
     pub syncs: u64,
     /// How long synced batches took.
     pub sync_times: SyncTimes,
     /// Times the writer had to wait for flushes or merges.
     pub stalls: u64,
-    /// How long it waited, in microseconds.
+    /// The total time of those stalls, in microseconds.
     pub stalled_us: u64,
     /// Batches over 50 ms.
     pub slow_batches: u64,

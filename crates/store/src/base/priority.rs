@@ -1,7 +1,7 @@
 //! The priority of background threads. A low priority limits a thread's share of the processors, but Linux still lets
 //! it run until the next tick, up to 4 ms, while a thread that serves a client waits. A request passes half a dozen
-//! threads, so long work also yields by itself. Beside clients, a flush or a merge that is in no hurry rests instead:
-//! at full speed it would take a processor and the disk for seconds, only to be idle afterwards.
+//! threads, so long work also yields by itself. While the node has clients, a flush or merge that is not urgent *rests*
+//! (sleeps) instead: at full speed it would take a processor and the disk for seconds, only to be idle afterwards.
 //!
 //! The class `SCHED_IDLE` would need no yields. But a busy node would starve such a thread, perhaps while it holds a
 //! lock, and then nothing would be flushed or moved.
@@ -12,37 +12,37 @@ use std::time::{Duration, Instant};
 /// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold
 /// up commits.
 const NICENESS: i32 = 5;
-/// A background thread works so long between two yields.
+/// How long a background thread works between two yields.
 const TURN: Duration = Duration::from_micros(200);
-/// One that may rest works so long, and then sleeps three times as long.
+/// A thread that may rest works for this long, and then sleeps three times as long.
 const TURN_BETWEEN_RESTS: Duration = Duration::from_micros(400);
 const REST: Duration = Duration::from_micros(1_200);
-/// A stretch of work has no further rests once they add up to this. So work that needs more than a quarter of its
-/// thread still ends, and what waits behind it gets its turn.
+/// The most that one flush or round of merges rests in total. So work that needs more than a quarter of its thread's
+/// time still finishes, and the work behind it gets its turn.
 const RESTED_MAX: Duration = Duration::from_secs(15);
 
 thread_local! {
-    /// When this thread yields next; `None` unless it gives way.
+    /// When this thread yields next; `None` unless it has called [`give_way`].
     static YIELD_AT: Cell<Option<Instant>> = const { Cell::new(None) };
-    /// How long this thread has rested in its current stretch of work.
+    /// How long this thread has rested since the last [`renew_rests`].
     static RESTED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Lowers this thread's priority, so that it yields to those that serve clients when processors are short.
 pub fn give_way() {
-    // Elsewhere it would concern the whole process, and not the calling thread alone.
+    // On other systems the priority would apply to the whole process, not only to the calling thread.
     if cfg!(target_os = "linux") {
         let _ = rustix::process::setpriority_process(None, NICENESS);
         YIELD_AT.set(Some(Instant::now()));
     }
 }
 
-/// A stretch of work begins on this thread, with rests of its own.
+/// Starts a new piece of work on this thread, which may again rest for up to [`RESTED_MAX`].
 pub(crate) fn renew_rests() {
     RESTED.set(Duration::ZERO);
 }
 
-/// A stretch of work that is timed.
+/// Times a piece of background work.
 pub(crate) struct TimedWork(Instant);
 
 impl TimedWork {
@@ -51,18 +51,19 @@ impl TimedWork {
         Self(Instant::now())
     }
 
-    /// How long it has taken without its rests.
+    /// The time since the work began, not counting its rests.
     pub(crate) fn worked(&self) -> Duration {
         self.0.elapsed().saturating_sub(RESTED.get())
     }
 }
 
-/// Long work calls it for each record, without a lock that clients need. It does nothing unless the thread gives way.
+/// Yields if this thread's turn is over. Long work calls it for each record, and must hold no lock that clients need.
+/// It does nothing unless the thread has called [`give_way`].
 pub(crate) fn yield_if_due() {
     rest_if_due(|| false);
 }
 
-/// The same for work that may be in no hurry.
+/// Like [`yield_if_due`], but sleeps instead of yielding if `may_rest` says that the work is not urgent.
 pub(crate) fn rest_if_due(may_rest: impl FnOnce() -> bool) {
     let Some(due) = YIELD_AT.get() else { return };
     let before = Instant::now();

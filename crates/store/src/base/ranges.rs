@@ -11,7 +11,7 @@ pub(crate) struct NameRange {
     pub last: Bytes,
 }
 
-/// Cuts a range down to its bucket: a peer may ask for anything.
+/// Limits a range to the names of its bucket, since a peer may ask for any range.
 pub(crate) fn within_bucket(mut range: Range) -> Range {
     let bucket = range.bucket.0.to_be_bytes();
     range.start = range.start.max(Bytes::copy_from_slice(&bucket));

@@ -1,6 +1,6 @@
 //! Raft logs: the logs that this node keeps as a member of groups. They are stored only in the write-ahead log, never
-//! in tables, since most entries are dropped before their segment is full. What is needed longer is rewritten to the
-//! WAL, so an idle group pins no segment. Used only by the node's thread.
+//! in tables, since most entries are dropped before their segment is full. Items that live longer are rewritten to the
+//! newest segment, so an idle group pins no old one. Used only by the node's thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,21 +21,21 @@ use crate::wal::raft_items::{ENTRY, HEAD, ItemId, RaftItems, SNAPSHOT, name_of, 
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
 use crate::wal::unflushed::WalValue;
 
-/// The bytes rewritten at a time, or one item if that is longer: they are read on the node's thread. Clients may write
-/// fifty times as much meanwhile.
+/// How many bytes are rewritten at a time, or one item if that is longer. It is small because the node's thread reads
+/// them. Clients may write fifty times as much meanwhile.
 const REWRITE_BYTES: usize = 1 << 20;
-/// The token of the commits that rewrite items. The core uses neither this one nor the next.
+/// The token of the commits that rewrite items. The core uses neither this token nor [`FLUSHED`].
 const REWRITTEN: Token = Token(0);
-/// The flusher tells the node's thread with this answer that a segment is in tables.
+/// The token with which the flusher tells the node's thread that a segment has been flushed.
 pub(crate) const FLUSHED: Token = Token(u64::MAX);
 
-/// A commit of a group that has no answer yet.
+/// A commit of Raft items that has not been answered yet.
 #[derive(Debug)]
 struct Commit {
     token: Token,
-    /// One item at least.
+    /// The items that it stores or removes; never empty.
     written: Vec<(Name, Extent)>,
-    /// It is written to this segment or a later one. None of them may go before the answer is seen.
+    /// The commit is written to this segment or a later one. Holding it keeps them all until the answer is seen.
     _held: Arc<Segment>,
 }
 
@@ -49,13 +49,13 @@ struct IndexRange {
 
 #[derive(Debug, Default)]
 pub(crate) struct RaftLogs {
-    /// All that is needed, and where it is. A segment stays as long as something here is in it.
+    /// The durable items that are still needed. Each keeps its segment from being released.
     live: RaftItems,
     /// The entries of each log, including those of commits in flight.
     ranges: BTreeMap<GroupId, IndexRange>,
-    /// What is in segments that nothing else needs, the oldest first.
+    /// The live items that are to be rewritten because their segments are flushed, the oldest first.
     to_rewrite: VecDeque<Name>,
-    /// In order.
+    /// The unanswered commits, the oldest first.
     in_flight: VecDeque<Commit>,
 }
 
@@ -70,7 +70,7 @@ fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
     (name, extent)
 }
 
-/// What was stored there, without its checksum.
+/// Reads an item, and verifies and strips its checksum.
 fn read(found: &WalValue) -> Result<Bytes, StoreError> {
     let stored = found.read(Wait::Always)?.ok_or(StoreError::Damaged)?;
     Ok(stored.slice_ref(without_sum(&stored).ok_or(StoreError::Damaged)?))
@@ -115,7 +115,8 @@ impl RaftLogs {
         self.in_flight.push_back(Commit { token, written, _held });
     }
 
-    /// Must see every answer. A segment's commits are answered before it is flushed.
+    /// Must be called with every answer of the store. It relies on a segment's commits being answered before the
+    /// segment is flushed.
     pub(crate) fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
         if let Some(commit) = self.in_flight.pop_front_if(|commit| commit.token == token)
             && *reply == StoreReply::Done
@@ -132,8 +133,8 @@ impl RaftLogs {
         }
     }
 
-    /// Lists the live items of flushed segments, if rewriting them frees more than it writes; otherwise long logs would
-    /// be rewritten for ever. A damaged segment must go whatever that costs.
+    /// Schedules the live items of flushed segments for rewriting, but only if that frees more than it writes;
+    /// otherwise long logs would be rewritten for ever. A damaged segment must be released whatever that costs.
     fn plan_rewrites(&mut self, shared: &Shared) {
         let to_rewrite = self.live.iter().filter(|(_, found)| found.segment.is_flushed());
         let bytes: u64 = to_rewrite.clone().map(|(_, found)| u64::from(found.extent.bytes)).sum();
@@ -144,8 +145,8 @@ impl RaftLogs {
         }
     }
 
-    /// Rewrites the next items, so that their segments can go. Skips names with a commit in flight, which the rewrite
-    /// would undo.
+    /// Rewrites the next scheduled items, so that their segments can be released. Skips items with a commit in flight,
+    /// which the rewrite would undo.
     fn rewrite_next(&mut self, shared: &Shared) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while bytes < REWRITE_BYTES
@@ -161,7 +162,7 @@ impl RaftLogs {
                     bytes += body.len();
                     copies.push((name, body));
                 }
-                // Its segment stays for now. If it is damaged, the next start says so.
+                // The item's segment stays for now. If it is damaged, the next start reports that.
                 Some(Err(error)) => tracing::error!(%error, "an entry of a group can't be copied"),
                 None => {}
             }
@@ -175,7 +176,8 @@ impl RaftLogs {
         }
     }
 
-    /// The durable entries after one and up to another, as far as they are there.
+    /// Reads the durable entries of a group after the index `after` and up to `upto`, as far as they exist and fit into
+    /// one batch.
     pub(crate) fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
         let found = (after + 1..=upto).map_while(|number| self.live.get(&name_of(group, ENTRY, number)));
         let batch = one_batch(found, |found| found.extent.bytes.into());
@@ -183,7 +185,7 @@ impl RaftLogs {
         entries.map_or_else(StoreReply::Failed, StoreReply::Entries)
     }
 
-    /// All logs as a start finds them, without the data of applied entries. `Damaged` also if something is missing.
+    /// Reads all logs at startup, leaving out the data of applied entries. A missing item also counts as `Damaged`.
     pub(crate) fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
         let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
         for (name, found) in &self.live {

@@ -1,7 +1,7 @@
 //! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to
-//! answer them. A write that lacks disk space or a file descriptor is retried until it succeeds; after other errors,
-//! for three seconds. Then, or when a sync of commits fails, the store is out of service, because what the disk holds
-//! is unknown.
+//! answer them. A write that lacks disk space or a file descriptor is retried until it succeeds. After other errors it
+//! is retried for three seconds. If it still fails, or if a sync of commits fails, the store goes out of service,
+//! because what the disk holds is unknown.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -22,16 +22,17 @@ use crate::wal::raft_items::is_raft_item;
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
 use crate::wal::unflushed::IndexedSegment;
 
-/// An alarm is due above this.
+/// A batch that takes longer is counted as slow, and logged.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
-/// This long after the last commit, a mark records that it is durable, so that damage to it can be told from a torn
-/// tail.
+/// This long after the last commit, an empty batch (a mark) records that the commit is durable, so that recovery can
+/// tell damage to it from a torn tail.
 const MARK_AFTER: Duration = Duration::from_millis(100);
-/// How often the system is asked again for what it refused.
+/// The pause before a failed write is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
 /// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
-/// With this many sealed segments the writer stalls: reads would have to search too many.
+/// With this many full segments waiting for their flush, the writer stalls: reads would have to search too many
+/// memtables.
 const SEALED_MAX: usize = 3;
 const STALL_STEP: Duration = Duration::from_millis(1);
 /// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
@@ -45,19 +46,20 @@ pub(crate) struct Writer {
     /// A segment ends when its memtable takes this much memory.
     memtable_bytes_max: usize,
     segment: Arc<Segment>,
-    /// The length of its file.
+    /// The length of the segment's file, including preallocated zeros.
     file_bytes: u64,
-    /// All below is in the files.
+    /// The log has been written up to here.
     written: Position,
-    /// All below is on the disk.
+    /// The log has been synced up to here.
     durable: Position,
     /// When the first commit that is not synced yet was written.
     unsynced_since: Option<Instant>,
     /// When the last commit was written, if no later batch says that it is durable.
     unmarked_since: Option<Instant>,
-    /// Heads of batches that are held back while a fault makes syncs lie.
+    /// The batch headers that [`FsyncFault::Lie`] has kept out of the file, each with its position.
     held_back: Vec<(Position, [u8; BATCH_HEAD_BYTES])>,
-    /// The store is open: it waits while there is no space. A start fails instead.
+    /// Whether failed writes are retried. False while the store is being opened, since a start must fail rather than
+    /// wait for space.
     may_wait: bool,
 }
 
@@ -89,8 +91,8 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the
-    /// store is out of service.
+    /// Writes one commit durably on the calling thread, before [`Self::run`] begins or after it has ended. If that
+    /// fails, the store is out of service.
     pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
         self.shared.queue.push(Token(0), true, encode);
         let mut batch = Batch::default();
@@ -106,13 +108,13 @@ impl Writer {
             self.commit(&mut batch);
         }
         if self.unsynced_since.is_some() {
-            // Nobody can be told any more; the store knows that it has failed.
+            // No commit waits for this sync. If it fails, `try_to` marks the store as out of service.
             let _ = self.try_to(Self::sync);
         }
         self
     }
 
-    /// How long until something is to be written, whether a commit comes or not.
+    /// How long the writer may sleep without a commit before a sync or a mark is due.
     fn idle_timeout(&self) -> Duration {
         let sync_at = self.unsynced_since.map(|since| since + self.sync_interval);
         let at = sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER));
@@ -122,7 +124,7 @@ impl Writer {
 
     /// Writes a batch, durably if one of its commits asks for it, and answers them.
     fn commit(&mut self, batch: &mut Batch) {
-        // A wait counts as part of the batch for the store's health: nothing becomes durable meanwhile.
+        // For the health watchdog a stall counts as part of the batch, since nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
         self.wait_for_flushes();
         let begun = Instant::now();
@@ -148,7 +150,7 @@ impl Writer {
         if !batch.answers.is_empty() {
             self.shared.completions.stored(&mut batch.answers);
         }
-        // Whoever waited has been answered.
+        // The next segment is begun only now, so that the batch's commits don't wait for it.
         if batch.ends_segment {
             let _ = self.try_to(Self::begin_segment);
         }
@@ -156,7 +158,7 @@ impl Writer {
         *lock(&self.shared.batch_since) = None;
     }
 
-    /// If it fails, or anything before has failed, the store is out of service.
+    /// Runs `work` unless the store is out of service. If `work` fails, the store goes out of service.
     fn try_to(&mut self, work: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
         if self.shared.is_out_of_service() {
             return Err(io::Error::other("the store is out of service"));
@@ -170,13 +172,13 @@ impl Writer {
     fn write(&mut self, batch: &mut Batch) -> io::Result<()> {
         let begun = Instant::now();
         let has_commits = !batch.answers.is_empty();
-        // A mark says that all before it is on the disk, so that is synced first.
+        // A batch without commits is a mark. It says that all before it is durable, so that is synced first.
         if !has_commits && (self.unsynced_since.is_some() || !self.held_back.is_empty()) {
             self.sync()?;
         }
         batch.seal(self.durable, self.shared.log.salt);
         if lock(&self.shared.faults).fsync == FsyncFault::Lie {
-            // It can be read, and is no part of the log: a kill loses it.
+            // Without its header the batch's values can be read, but recovery ignores them, so a kill loses the batch.
             let head = batch.bytes.first_chunk_mut().expect("a batch has a head");
             self.held_back
                 .push((batch.at, std::mem::replace(head, [0; BATCH_HEAD_BYTES])));
@@ -196,7 +198,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Reads see the batch from now on. Groups note their own items.
+    /// Adds the batch's names to the memtable, so that reads see them. Raft items are left out: they have their own
+    /// index.
     fn note_names(&self, batch: &Batch) {
         let mut unflushed = lock(&self.shared.unflushed);
         let memtable = unflushed.newest();
@@ -211,8 +214,8 @@ impl Writer {
         }
     }
 
-    /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the
-    /// pages, and a second sync would succeed without them.
+    /// Makes all that was written durable. A failure is final, even for lack of space: the kernel may have dropped the
+    /// dirty pages, and a second sync would succeed without them.
     fn sync(&mut self) -> io::Result<()> {
         let begun = Instant::now();
         let fault = lock(&self.shared.faults).fsync;
@@ -232,7 +235,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Syncs, whatever a fault says; what was held back becomes a part of the log.
+    /// Writes the headers that were held back, and syncs, regardless of injected faults.
     fn sync_really(&mut self) -> io::Result<()> {
         for (at, head) in self.held_back.drain(..) {
             self.segment.file.write_all_at(&head, at.offset())?;
@@ -244,7 +247,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Everything before the new segment must be on the disk, even if syncs lie.
+    /// Switches to the next segment. Everything before it must be durable first, even under [`FsyncFault::Lie`].
     fn begin_segment(&mut self) -> io::Result<()> {
         if self.durable != self.written {
             self.sync_really()?;
@@ -256,7 +259,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Each attempt must write all its bytes again: after an error the system may have dropped them.
+    /// Retries a failed write. Each attempt must write all its bytes again, since the kernel may have dropped them
+    /// after an error.
     fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
         let mut tries = 0;
         loop {
@@ -274,7 +278,7 @@ impl Writer {
         }
     }
 
-    /// A failure costs only speed.
+    /// Fills the file with zeros ahead of the writer. A failure costs only speed.
     fn preallocate(&mut self) {
         let wanted = (self.written.offset() + ZEROS_BYTES).min(SEGMENT_BYTES);
         while self.file_bytes < wanted {
@@ -302,7 +306,7 @@ impl Writer {
     }
 }
 
-/// Begins the next segment, and its names.
+/// Begins the next segment, with an empty memtable.
 fn begin(shared: &Shared, end_before: Position, memtable_bytes_max: usize) -> io::Result<Arc<Segment>> {
     let (segment, memtable) = (shared.log.begin(end_before)?, Memtable::filtered(memtable_bytes_max));
     lock(&shared.unflushed).begin(IndexedSegment { segment, memtable });
@@ -328,8 +332,8 @@ mod tests {
         assert!(is_out_of_resources(&error), "{error}");
     }
 
-    /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second
-    /// commit.
+    /// Commits twice with a pause between. Returns `batch_since` as it was after the pause, and the extent of the
+    /// second commit.
     fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Extent) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();

@@ -1,5 +1,6 @@
 //! The prober: a thread that follows up failed reads. It reports tables whose I/O errors persist, and has a damaged WAL
-//! segment flushed so that it can go. It is a separate thread because a bad sector may block a read for seconds.
+//! segment flushed so that it can be released. It is a separate thread because a bad sector may block a read for
+//! seconds.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use crate::disk::read_errors::PROBE_PERIOD;
 use crate::shared::state::Shared;
 use crate::tables::verify::corrupt;
 
-/// A damaged file that is still there after it was to be given up is reported again this often.
+/// A damaged file that was reported, but has not been discarded, is reported again this often.
 const REPORT_PERIOD: Duration = Duration::from_secs(60);
 
 /// Probes until the store is closed.
@@ -23,7 +24,7 @@ pub(crate) fn probe(shared: &Shared) {
         }
         let damaged = tables.probe();
         for healed in reported.iter().filter(|path| !damaged.contains(path)) {
-            // A scrub that is paused has not taken the report yet.
+            // The file is readable again or gone. Withdraw its report, which a paused scrub may not have taken yet.
             let name = healed.display().to_string();
             lock(&tables.corrupt).retain(|corrupt| corrupt.file != name);
         }

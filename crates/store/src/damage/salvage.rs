@@ -18,9 +18,9 @@ use crate::tables::verify::FileVerifier;
 
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// Replaces damaged tables with a copy of their readable records. The store must have been opened with `boot` and
-/// dropped, so that the next start takes a new actor epoch. Returns where the old tables went and how many entries had
-/// no readable name; `None` if all is sound.
+/// Replaces damaged tables with a copy of their readable records. The store must have been opened, giving `boot`, and
+/// then dropped, so that the next start takes a new actor epoch. Returns where the old tables were moved and how many
+/// entries had no readable name; `None` if nothing is damaged.
 ///
 /// # Errors
 /// If the file system fails. The store then has all old tables, or all new ones.
@@ -35,12 +35,12 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let new = Tables::open(&aside, CACHE_BYTES)?;
     let replace = || -> io::Result<usize> {
         let unread = old.copy_readable(&new)?;
-        // A node that joins later learns of a FLUSHDB from the heads, so none may be missing.
+        // A node that joins later learns of a FLUSHDB from the partitions' head records, so they are all written again.
         let head = |at| Some(codec::encode(&Record::partition_head(at)).into());
         let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
         new.flush(heads)?;
         drop((old, new));
-        // Before the exchange, so that no crash can make the loss a silent one.
+        // Log the loss before the exchange, so that a crash can't make it a silent one.
         tracing::error!(
             entries_without_name = unread,
             "the records that can't be read are given up now; the lines above name those whose keys are known. A hash \
@@ -58,7 +58,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     Ok(Some((aside, unread)))
 }
 
-/// Waits until each file can be read, or its I/O errors are known to last.
+/// Waits until each file has either been read completely, or is known to have persistent I/O errors.
 fn probe_all(tables: &Tables) -> io::Result<()> {
     for file in tables.files().values() {
         tables.read_errors.suspect(&file.path);

@@ -1,5 +1,6 @@
-//! The scrub, one part at a time. First the WAL and every table file are read from the disk, bypassing all caches, and
-//! their checksums verified: a bad Bloom filter would hide records. Then those of all records and facts.
+//! The scrub, done in parts that each continue at a position. First the WAL and every table file are read from the
+//! disk, bypassing all caches, and their checksums are verified: a bad Bloom filter would hide records. Then the
+//! checksums of all records and facts are verified.
 //!
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
@@ -28,17 +29,19 @@ const FILES: u8 = 1;
 const RECORDS: u8 = 2;
 const LOG: u8 = 3;
 
-/// Keeps the half-read file from one part to the next. If that was forgotten, the file is read again from its
+/// The state of a scrub pass between two parts. Without it, as after a restart, a half-read file is read again from its
 /// beginning.
 #[derive(Default)]
 pub(crate) struct Scrubber {
     verifier: FileVerifier,
-    /// The files that this pass reads. Later ones are left to the next, or it would trail the merges for ever.
+    /// The files that this pass reads. Newer files are left to the next pass, or this one would chase the merges for
+    /// ever.
     files_of_pass: Option<BTreeSet<u64>>,
 }
 
 impl Scrubber {
-    /// Reads about `bytes_max` bytes from a position on.
+    /// Verifies about `bytes_max` bytes from the position `from` on. The result also reports damage that merges and
+    /// probes have found.
     pub(crate) fn part(
         &mut self,
         log: &Log,
@@ -84,7 +87,8 @@ impl Scrubber {
                 Err(error) if is_lost(&error) => part.corrupt.extend(corrupt(tables, number, file, &error)),
                 Err(error) => {
                     tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
-                    // That proves nothing of what is stored yet. What was found before is told first.
+                    // This error does not prove damage. If the part has results, return them first; the next part
+                    // retries the file.
                     if part.corrupt.is_empty() && (part.bytes == 0 || number == first) {
                         return Err(StoreError::Unreadable);
                     }
@@ -124,7 +128,7 @@ fn batches(log: &Log, position: &[u8], bytes_max: u64) -> Result<Scrubbed, Store
     })
 }
 
-/// Verifies the checksum of each record from a name on, and behind the last one those of the facts.
+/// Verifies the checksum of each record from a name on. After the last record, the next part continues with the facts.
 fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
     let mut part = Scrubbed::default();
     let mut next = (!metadata::is_fact(from)).then(|| metadata::range().start);
@@ -133,10 +137,10 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
         yield_if_due();
         let (name, stored) = match item {
             Ok(item) => item,
-            // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the
-            // names.
+            // A file has gone bad since its checksum was verified. The next pass will name the file; this one reports a
+            // slice of the names as corrupt.
             Err(StoreError::Damaged) if !metadata::is_fact(from) => {
-                // The bucket and the first byte of the hash.
+                // The slice is all names with the same bucket and first byte of the hash.
                 let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
                 next = after_prefix(&slice);
                 part.corrupt.push(Corruption {

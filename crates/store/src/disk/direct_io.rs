@@ -1,5 +1,5 @@
-//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub of the cache would vouch for a disk that it
-//! never read.
+//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub that read cached pages would not check the
+//! disk at all.
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -11,14 +11,14 @@ use std::path::Path;
 const ALIGNMENT: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
 
-/// It leaves the page cache as it is, so the pages that clients need stay.
+/// A sequential reader that leaves the page cache as it is, so the pages that clients need stay cached.
 pub(crate) struct DiskReader {
     file: File,
     is_direct: bool,
-    /// Of the next byte to give. After an error, the same place is read again.
+    /// The offset of the next byte to return. After an error, the same offset is read again.
     pub offset: u64,
     buffer: Vec<u8>,
-    /// What the buffer has from `offset` on.
+    /// The part of `buffer` that holds the file's bytes from `offset` on.
     ahead: std::ops::Range<usize>,
 }
 
@@ -53,7 +53,7 @@ impl BufRead for DiskReader {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         if self.ahead.is_empty() {
             match self.read_ahead() {
-                // Some file systems take the flag, and refuse the read.
+                // Some file systems accept `O_DIRECT`, but then refuse the read.
                 Err(error) if error.kind() == ErrorKind::InvalidInput && self.is_direct => {
                     set_direct(&self.file, false)?;
                     self.is_direct = false;
@@ -88,11 +88,11 @@ fn set_direct(file: &File, is_direct: bool) -> io::Result<()> {
     )?)
 }
 
-/// Where a file system has no direct reads, the next read must at least miss the cache.
+/// Evicts the pages of the next read, so that it reaches the disk even on a file system without direct IO.
 #[cfg(target_os = "linux")]
 fn drop_cached(file: &File, offset: u64) {
     let length = std::num::NonZeroU64::new(READ_BYTES as u64);
-    // If that is refused too, the cache is all that can be read.
+    // If this fails too, the read has to come from the page cache.
     let _ = rustix::fs::fadvise(file, offset, length, rustix::fs::Advice::DontNeed);
 }
 

@@ -8,14 +8,14 @@ use rustix::io::Errno;
 /// True if the system ran out of disk space or file descriptors, which may pass.
 pub(crate) fn is_out_of_resources(error: &io::Error) -> bool {
     let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
-    // EMFILE and ENFILE have no kind.
+    // These are ENFILE and EMFILE, which have no `ErrorKind`.
     is_full || matches!(error.raw_os_error(), Some(23 | 24))
 }
 
 /// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing
 /// about them.
 pub(crate) fn is_media_error(error: &io::Error) -> bool {
-    // The others are what file systems and the block layer say of wrong checksums and bad media.
+    // Beside EIO, file systems and the block layer use these codes for wrong checksums and bad media.
     let errors = [Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA];
     #[cfg(target_os = "linux")]
     let errors = [&errors[..], &[Errno::UCLEAN, Errno::BADE]].concat();

@@ -8,14 +8,14 @@ use std::os::unix::fs::FileExt;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Wait {
     Always,
-    /// Only where it is not known beforehand whether the read will wait: on file systems that don't say, and in the
-    /// reads that `lsm-tree` does itself.
+    /// The read may wait only if it can't be known beforehand whether it will: on file systems without `RWF_NOWAIT`,
+    /// and in the reads that `lsm-tree` does itself.
     IfUnknown,
     Never,
 }
 
 impl Wait {
-    /// Called before a read of which it is unknown whether it will wait.
+    /// Fails unless a read is allowed for which it can't be known whether it will wait.
     pub(crate) fn allow_unknown(self) -> io::Result<()> {
         match self {
             Self::Always | Self::IfUnknown => Ok(()),
@@ -37,7 +37,8 @@ pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64, wait: Wait) -> 
     file.read_exact_at(into, offset)
 }
 
-/// Whether the page cache had all of it; `None` if the system does not say.
+/// Reads without waiting. Returns whether the page cache had all the bytes; `None` if the system does not support such
+/// reads.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &File, into: &mut [u8], offset: u64) -> Option<bool> {
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -49,15 +50,15 @@ fn read_cached(file: &File, into: &mut [u8], offset: u64) -> Option<bool> {
     }
 }
 
-/// Turns read-ahead off for this handle. Where a part of a file is cached, Linux takes many a random read for the start
-/// of a sequential one, and fetches pages that evict useful ones.
+/// Turns the kernel's read-ahead off for this handle. In a partly cached file, Linux mistakes many random reads for the
+/// start of a sequential one, and fetches pages that evict useful ones.
 #[cfg(target_os = "linux")]
 pub(crate) fn advise_random(file: &File) {
     // If that is refused, reads only cost more.
     let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random);
 }
 
-/// Has the disk begin to read those of these bytes that the page cache lacks.
+/// Asks the kernel to load these bytes into the page cache, without waiting for them.
 #[cfg(target_os = "linux")]
 pub(crate) fn fetch(file: &File, offset: u64, bytes: u64) {
     let _ = rustix::fs::fadvise(

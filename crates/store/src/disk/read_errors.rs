@@ -1,8 +1,8 @@
 //! Read errors: tells persistent I/O errors from transient ones. ZFS and Btrfs report a flipped bit as an I/O error, as
-//! a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are sound.
+//! a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are intact.
 //!
 //! ```text
-//! a read fails ──▶ suspect ──the same place fails for LASTING, while another file can be read──▶ damaged
+//! a read fails ──▶ suspect ──the same offset fails for 20 s, while another file can be read────▶ damaged
 //!                     └──▶ it can be read to its end, or is gone: forgotten ◀──────────────────────┘
 //! ```
 
@@ -18,7 +18,8 @@ use crate::base::lock::lock;
 use crate::disk::direct_io::DiskReader;
 use crate::disk::errors::{damaged, is_media_error};
 
-/// Longer than the reset of a controller or a link takes. Meanwhile the other replicas answer.
+/// An I/O error counts as damage once it has persisted for this long, which is longer than the reset of a controller or
+/// a link takes. Meanwhile the other replicas answer.
 pub(crate) const PERSISTENT_AFTER: Duration = Duration::from_secs(20);
 /// This many probes in a row must fail, however long they take.
 const FAILURES_MIN: u32 = 3;
@@ -49,7 +50,7 @@ struct FailedRead {
 #[derive(Default)]
 pub(crate) struct ReadErrors {
     suspects: Mutex<BTreeMap<PathBuf, Suspect>>,
-    /// Reads that have failed so, without the probes.
+    /// The number of reads that have failed with a media error, not counting probes.
     pub count: AtomicU64,
 }
 
@@ -67,7 +68,7 @@ impl ReadErrors {
         }
     }
 
-    /// The file is to be probed.
+    /// Has the file probed, until it has been read to its end.
     pub(crate) fn suspect(&self, path: &Path) {
         lock(&self.suspects).entry(path.to_owned()).or_default();
     }
@@ -81,8 +82,8 @@ impl ReadErrors {
         lock(&self.suspects).len()
     }
 
-    /// Reads each of these files again, and gives the damaged ones. `control` is another file on the same disk: if that
-    /// fails too, the disk is away, and nothing is known of the files.
+    /// Reads each suspect file again, and returns the damaged ones. `control` is another file on the same disk: if that
+    /// fails too, the whole disk is unavailable, which proves nothing about the files.
     pub(crate) fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
         let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
         for (path, mut suspect) in suspects {

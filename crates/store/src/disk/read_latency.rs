@@ -1,15 +1,15 @@
-//! Inline or offloaded reads: estimates from their latency whether cache misses are served from the page cache. Such a
-//! read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread. The
-//! estimate decides only for the reads of which the system does not say so itself (`page_cache`).
+//! Estimates from the latency of recent reads whether cache misses are served from the page cache. Such a read is
+//! cheaper inline than two thread hops, but one that waits for the disk must not block the node's thread. The estimate
+//! is used only where the kernel can't tell whether a read would wait (see `page_cache`).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// Reads that take less than this on average are done inline.
 const QUICK_NS: u64 = 25_000;
-/// The average moves by this part of each read's distance from it.
+/// Each read has a weight of one in this many in the moving average.
 const WEIGHT: u64 = 32;
-/// A read counts as no longer than this: one that the scheduler held up must not count for hundreds.
+/// Latencies are capped at this, so that one read which the scheduler held up does not count like hundreds.
 const READ_NS_MAX: u64 = 400_000;
 
 /// The average time of the last reads.

@@ -1,5 +1,5 @@
-//! Gradual deletion of large files. Where the file system discards freed blocks, deleting 64 MiB at once holds up every
-//! sync on the disk for tens or hundreds of milliseconds. A piece holds them up for a few.
+//! Gradual deletion of large files. Where the file system discards freed blocks (TRIM), deleting 64 MiB at once holds
+//! up every sync on the disk for tens or hundreds of milliseconds. Freeing a small piece holds them up for only a few.
 
 use std::fs::File;
 use std::io;
@@ -10,15 +10,15 @@ use crate::base::priority::rest_if_due;
 /// What is freed at once.
 pub(crate) const PIECE_BYTES: u64 = 2 << 20;
 
-/// Cuts a file down to its first piece, unless it has more than `names` names: another one may be an operator's hard
-/// link. Nobody may be reading it. It ends early once `may_continue` is false.
+/// Truncates a file piece by piece, until one piece is left or `may_continue` returns false. Nobody may be reading the
+/// file. It does nothing if the file has more than `names` hard links, since one may be an operator's.
 pub(crate) fn shrink(file: &File, names: u64, mut may_continue: impl FnMut() -> bool) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut bytes = metadata.len();
     while metadata.nlink() <= names && bytes > PIECE_BYTES && may_continue() {
         bytes -= PIECE_BYTES;
         file.set_len(bytes)?;
-        // A journal would gather the pieces, and discard them together.
+        // Without a sync after each piece, the file system's journal would gather the pieces and discard them together.
         file.sync_all()?;
         rest_if_due(|| true);
     }

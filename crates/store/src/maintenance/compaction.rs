@@ -16,7 +16,7 @@ use crate::tables::verify::FileVerifier;
 
 /// The merger looks for work after each flush, and this often.
 const MERGE_PERIOD: Duration = Duration::from_millis(500);
-/// The same after a failure.
+/// The merger's period after a failed merge.
 const FAILED_MERGE_PERIOD: Duration = Duration::from_secs(10);
 /// After it has reclaimed space, the merger pauses four times as long as that took, within these bounds.
 const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -24,10 +24,10 @@ const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The pause before each 64 KiB read while searching for a damaged file.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 
-/// Merges tables that are due, until there will be no more flushes.
+/// The merger's main loop. It ends when the flusher has ended.
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     give_way();
-    // What kind of failure the last merge has ended with.
+    // The kind of error with which the last round of merges failed. A failure is logged only if its kind is new.
     let mut reported = None;
     let mut reclaim_at = Instant::now();
     let mut collector = GarbageCollector::new();
@@ -52,7 +52,7 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             let may_be_damage =
                 matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) || is_media_error(&error);
             if may_be_damage && find_damage(shared) {
-                // When that file is gone, the next failure has another cause.
+                // Once that file has been discarded, a further failure has another cause, and must be logged again.
                 reported = None;
             }
         }
@@ -73,7 +73,8 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Without writes no segment gets full and no merge is due. So a store that refuses writes must not wait for either.
+/// Frees disk space by forcing a flush and a merge. A store that refuses writes fills no segment and makes no merge
+/// due, so it can't wait for either.
 fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
     let space = space_for_merges(shared);

@@ -1,6 +1,5 @@
-//! Flush and compaction. One thread flushes each full WAL segment to a table; another merges tables. Failures are
-//! retried, and until a flush succeeds the WAL holds everything. While disk space is short, the merger reclaims it
-//! sooner.
+//! The flusher: the thread that writes each full WAL segment to tables, and then releases the segment. A failed flush
+//! is retried, and until it succeeds the WAL keeps everything.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -27,11 +26,12 @@ use crate::wal::window::Window;
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// The flusher looks this often for segments that nobody needs any more.
 const RELEASE_PERIOD: Duration = Duration::from_secs(1);
-/// Shorter than any stored record, so it reads as damaged.
+/// The placeholder for a record that was lost in the WAL. It is shorter than any encoded record, so it reads as
+/// damaged.
 const NO_RECORD: &[u8] = &[0];
-/// A flush reads names in rounds that take about so much memory, each in one pass through the segment.
+/// A flush reads its values in rounds of about this much memory, each in one pass through the segment.
 const ROUND_BYTES: usize = 4 << 20;
-/// What a name takes in a round beside its stored form.
+/// The memory that a name takes in a round, beside its value.
 const ROUND_NAME_BYTES: usize = 48;
 
 /// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
@@ -48,7 +48,7 @@ pub(crate) fn flush(shared: &Shared, segments: &Receiver<Arc<IndexedSegment>>, f
                 lock(&shared.unflushed).segments.pop_front();
                 indexed.segment.flushed();
                 shared.completions.stored(&mut vec![(FLUSHED, StoreReply::Done)]);
-                // Without a merger nothing needs to be merged any more.
+                // This fails only if the merger has ended, and then nothing is to be merged.
                 let _ = flushed.send(());
             }
             Err(RecvTimeoutError::Timeout) => {}
@@ -60,17 +60,18 @@ pub(crate) fn flush(shared: &Shared, segments: &Receiver<Arc<IndexedSegment>>, f
     }
 }
 
-/// Releases the segments that nobody needs. Beside clients their files shrink gradually, unless a flush waits.
+/// Releases the segments that nobody needs. While the node has clients and no flush waits, their files are deleted
+/// gradually.
 fn release_segments(shared: &Shared) -> io::Result<()> {
     let is_idle = || lock(&shared.unflushed).segments.len() <= 1 && !shared.queue.is_closed();
     for deleted in shared.log.release()? {
-        // What is left of it goes when it is closed.
+        // Whatever is left of the file is freed when it is closed.
         let _ = shrink(&deleted, 0, || shared.tables.are_rests_allowed() && is_idle());
     }
     Ok(())
 }
 
-/// Tries to write tables until they are there; false if the store is being closed.
+/// Writes a segment's records and facts to tables, and retries until that succeeds. False if the store is closed first.
 fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
     renew_rests();
     let mut is_reported = false;
@@ -98,7 +99,8 @@ fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
     true
 }
 
-/// A flush is in no hurry while no other waits, and the next segment is less than half as full.
+/// Whether the flush may rest: only if no other flush waits, and the next memtable is less than half as large as this
+/// one.
 fn may_rest(shared: &Shared, indexed: &IndexedSegment) -> bool {
     if !shared.tables.are_rests_allowed() || shared.queue.is_closed() {
         return false;
@@ -108,8 +110,8 @@ fn may_rest(shared: &Shared, indexed: &IndexedSegment) -> bool {
     unflushed.segments.len() <= 2 && unflushed.segments.back().is_some_and(is_far_behind)
 }
 
-/// Reads the stored forms of the next names from the WAL, in the order in which they lie there; `None` if there are no
-/// more. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
+/// Reads the values of the next names from the WAL, in the order in which they lie there; `None` if no names are left.
+/// A record that is lost in the WAL goes into the table as a damaged one, which the other replicas repair.
 fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
     shared: &Shared,
     indexed: &IndexedSegment,

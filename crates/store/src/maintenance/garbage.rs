@@ -3,7 +3,7 @@
 //! come back, and scans would skip over it for ever.
 //!
 //! ```text
-//! look ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge ranges ──▶ merge all ──▶ pause
+//! check ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge ranges ──▶ merge all ──▶ pause
 //! ```
 
 use std::io;
@@ -18,22 +18,23 @@ use crate::tables::garbage::{Garbage, TOMBSTONE_BYTES};
 use crate::tables::trees::TreeKind;
 
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
-/// Where look-ups wait for the disk, the period is this multiple of the time that a check takes.
+/// The pause after a check is at least this multiple of the check's duration, which is long if its look-ups wait for
+/// the disk.
 const CHECK_FACTOR: u32 = 5;
-/// Garbage has settled if it has changed by less than this part since the last look. A merge in the middle of a large
-/// delete would have to be repeated.
+/// Garbage has settled if it has changed by no more than one part in this many since the last check. A merge in the
+/// middle of a large delete would have to be repeated.
 const SETTLED_PART: u64 = 32;
 /// Garbage that does not settle is waited for no longer than this.
 const UNSETTLED_MAX: Duration = Duration::from_secs(60);
 /// After a compaction comes a pause of this many times its length, and no shorter than `PAUSE_MIN`.
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-/// The factor after one that has found no space, or has given way to commits.
+/// Replaces `PAUSE_FACTOR` after a compaction that failed, found no space, or was cancelled for waiting commits.
 const FAILED_PAUSE_FACTOR: u32 = 100;
-/// When a delete of this many names has ended, the WAL is flushed however large the tables are. That drops the
+/// Once a delete of this many names has ended, the WAL is flushed, however large the tables are. The flush drops the
 /// tombstones of names that no table holds.
 const REMOVALS_MIN: usize = 20_000;
-/// Merges that are due wait meanwhile, so a flush is awaited no longer than this.
+/// The longest wait for a forced flush. Merges that are due can't run meanwhile.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(10);
 const FLUSH_WAIT_STEP: Duration = Duration::from_millis(10);
 
@@ -44,11 +45,11 @@ struct WalGarbage {
     /// While this and the segment's number stay the same, `replaced` is not estimated again.
     memtable_bytes: usize,
     removals: usize,
-    /// What its names replace in the tables of each kind, in bytes.
+    /// The bytes in tables that the segment's names replace, for each [`TreeKind`].
     replaced: [u64; 2],
 }
 
-/// Used by the merger.
+/// Decides when garbage is compacted away. The merger's thread drives it.
 pub(crate) struct GarbageCollector {
     check_at: Instant,
     /// When garbage was last not worth a merge.
@@ -56,7 +57,7 @@ pub(crate) struct GarbageCollector {
     in_log: WalGarbage,
     /// The garbage at the last check.
     bytes: u64,
-    /// The last look has merged a range, and the next goes on with another.
+    /// The last call of `advance` has merged a range, and the next one continues with another.
     is_merging_ranges: bool,
 }
 
@@ -71,8 +72,8 @@ impl GarbageCollector {
         }
     }
 
-    /// Looks at the garbage if it is time, and compacts it away if that is due. A large tree is merged a range at each
-    /// call. All tables are merged at once only if what is left then is still worth it.
+    /// Checks the garbage if it is time, and compacts it away if that is due. A large tree is merged one range per
+    /// call. All tables are merged at once only if the garbage that remains after the ranges is still worth it.
     pub(crate) fn advance(&mut self, shared: &Shared) -> io::Result<()> {
         let begun = Instant::now();
         if begun < self.check_at || shared.tables.is_damaged() {
@@ -93,7 +94,8 @@ impl GarbageCollector {
                 self.check_at = Instant::now() + stretch.worked();
                 return Ok(());
             }
-            // The range gave way to commits. It is tried again once the merges that are due have run.
+            // The merge of the range was cancelled because commits wait. It is tried again once the merges that are due
+            // have run.
             Ok(false) if shared.tables.is_behind() => {
                 self.is_merging_ranges = was_merging_ranges;
                 return Ok(());
@@ -122,7 +124,8 @@ impl GarbageCollector {
             return false;
         };
         let before = std::mem::replace(&mut self.in_log, in_log);
-        // While segments fill as fast as that, the merges that are due do the work.
+        // If a segment has filled since the last check, writes are frequent enough for ordinary merges to remove the
+        // garbage.
         if in_log.segment_number != before.segment_number && !is_overdue || !shared.tables.estimate_garbage() {
             return false;
         }
@@ -136,7 +139,7 @@ impl GarbageCollector {
         in_log.removals >= REMOVALS_MIN && in_log.removals == before.removals
     }
 
-    /// `None` while a flush is under way.
+    /// Estimates the garbage that the newest segment adds. `None` while a flush is under way.
     fn check_log(&self, shared: &Shared) -> Option<WalGarbage> {
         let mut unflushed = lock(&shared.unflushed);
         let [indexed] = unflushed.segments.make_contiguous() else {
@@ -170,7 +173,8 @@ fn garbage(shared: &Shared, kind: TreeKind, in_log: WalGarbage) -> Garbage {
     garbage.bytes += in_log.replaced[kind as usize];
     if kind == TreeKind::Records {
         garbage.bytes += in_log.removals as u64 * TOMBSTONE_BYTES;
-        // A few tombstones that requests pass again and again cost as much as many.
+        // Count a tombstone each time a request's scan skips it: a few that are skipped again and again cost as much as
+        // many.
         if garbage.bytes > 0 {
             garbage.bytes += shared.tombstones_passed.load(Relaxed) * TOMBSTONE_BYTES;
         }
@@ -187,7 +191,8 @@ fn flush_log(shared: &Shared) {
             .iter()
             .any(|indexed| indexed.segment.number <= number && indexed.memtable.bytes > 0)
     };
-    // Garbage that finds no space is looked at again and again, and a new segment costs a copy of the groups' logs.
+    // Never end an empty segment: garbage that can't be merged for lack of space brings us here again and again, and
+    // each new segment costs a rewrite of the Raft logs.
     if is_unflushed() {
         shared.queue.end_segment(number);
     }
@@ -196,7 +201,7 @@ fn flush_log(shared: &Shared) {
     }
 }
 
-/// False if no range is left that is worth a merge.
+/// Merges one range of the records. False if no range is left that is worth a merge.
 fn compact_range(shared: &Shared) -> io::Result<bool> {
     shared.tables.estimate_garbage();
     let is_worth = garbage(shared, TreeKind::Records, WalGarbage::default()).is_worth_a_range();
@@ -205,7 +210,7 @@ fn compact_range(shared: &Shared) -> io::Result<bool> {
     Ok(is_merged)
 }
 
-/// False if garbage is left that was worth a merge.
+/// Merges all tables of each tree whose garbage is worth it. False if such garbage is left.
 fn compact(shared: &Shared) -> io::Result<bool> {
     let is_estimated = shared.tables.estimate_garbage();
     let mut is_done = true;

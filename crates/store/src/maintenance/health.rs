@@ -10,7 +10,7 @@ use crate::api::options::{Budget, StoreOptions};
 use crate::base::lock::lock;
 use crate::shared::state::Shared;
 
-/// How often health is looked at.
+/// How often the store's health is checked.
 const PERIOD: Duration = Duration::from_millis(100);
 /// A batch that takes longer makes the store slow.
 const BATCH_LIMIT: Duration = Duration::from_millis(500);
@@ -18,7 +18,8 @@ const BATCH_LIMIT: Duration = Duration::from_millis(500);
 const SLOW_FOR: Duration = Duration::from_secs(2);
 /// A store that can't write for this long accepts no more writes, and refuses them at once.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// For the log's next segment and small files: what was on its way when the last write was refused.
+/// Disk space reserved for the WAL's next segment and for small files: for the writes that are already in flight when
+/// writes begin to be refused.
 const SPARE_BYTES: u64 = 32 << 20;
 
 /// Watches until the store is closed.
@@ -42,7 +43,7 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
     }
 }
 
-/// The free disk space beside the reserve, in bytes.
+/// A measurement of the disk's space, in bytes.
 struct FreeSpace {
     free: u64,
     /// How much of `free` flushes and merges may need.
@@ -83,28 +84,28 @@ fn free_and_needed(shared: &Shared, free_min: u64) -> Option<FreeSpace> {
         if space(free, needed, free_min, DiskSpace::Scarce) == DiskSpace::Enough {
             return Some(FreeSpace { free, needed });
         }
-        // A merge that is under way has taken a part of it already.
+        // Running flushes and merges have already taken a part of what they need.
         let needed = needed.saturating_sub(shared.tables.unfinished_bytes());
-        // If it ended meanwhile, these numbers don't belong together.
+        // If a merge has ended meanwhile, the two numbers are inconsistent, and are measured again.
         if shared.tables.free_bytes()?.abs_diff(free) < SPARE_BYTES {
             return Some(FreeSpace { free, needed });
         }
     }
 }
 
-/// What the log and its flushes may need.
+/// The disk space that the WAL and its flushes may need, in bytes.
 fn needed_by_log(shared: &Shared) -> u64 {
     SPARE_BYTES + shared.log.bytes_of(|segment| !segment.is_flushed())
 }
 
-/// What merges may fill now, in bytes.
+/// The disk space that merges may fill now, in bytes.
 pub(crate) fn space_for_merges(shared: &Shared) -> u64 {
     let free = shared.tables.free_bytes().unwrap_or(u64::MAX);
     free.saturating_sub(needed_by_log(shared))
 }
 
-/// What there is space for, if before there was space for `before`. A merge that finds no space can't free any, and
-/// then nothing does: so what flushes and merges may need is taken off first, whatever the settings are.
+/// Classifies the free space. `before` is the previous result. A merge that lacks space can't free any, and nothing
+/// else would. So what flushes and merges may need is reserved first, whatever the settings are.
 ///
 /// ```text
 ///                  ┌──── what flushes and merges may need ────┬── free_space_min ──┬───────────┐
@@ -112,7 +113,7 @@ pub(crate) fn space_for_merges(shared: &Shared) -> u64 {
 ///                  └──────────────────────────────────────────┴────────────────────┴───────────┘
 /// ```
 fn space(free: u64, needed: u64, free_min: u64, before: DiskSpace) -> DiskSpace {
-    // A little more than the watermark ends it, so that the store does not flap.
+    // A shortage ends only a little above the watermark, so that the store does not flap.
     let margin = if before == DiskSpace::Enough { 0 } else { free_min / 16 };
     if free < needed {
         DiskSpace::Gone
@@ -154,7 +155,7 @@ mod tests {
         assert_eq!(space(DiskSpace::Enough), DiskSpace::Gone);
         while shared.tables.merge().expect("merged") {}
         assert_eq!(space(DiskSpace::Gone), DiskSpace::Enough);
-        // No table could be written, either.
+        // The writer has been stuck in one batch for too long.
         *lock(&shared.batch_since) = Instant::now().checked_sub(2 * WAIT_MAX);
         assert_eq!(space(DiskSpace::Enough), DiskSpace::Gone);
     }

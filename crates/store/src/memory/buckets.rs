@@ -13,12 +13,12 @@ use torc_core::model::storage::{Direction, Range, ScanPage};
 use crate::base::ranges::within_bucket;
 use crate::memory::record_cache::{copy_record, weight_of};
 
-/// All of them, in key order.
+/// The records of all `memory` buckets, in key order.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryRecords {
-    /// By the bytes of their names, so that a scan may begin at bytes that are no name.
+    /// Keyed by plain bytes, so that a scan may begin at bytes that are no valid name.
     records: BTreeMap<Bytes, Arc<Record>>,
-    /// What the records weigh.
+    /// The memory that the records take.
     pub bytes: u64,
 }
 

@@ -16,14 +16,15 @@ use crate::base::allocation::allocated_bytes;
 
 /// What an entry costs beside its key's and record's own bytes: its slot, its place in the index, two allocations.
 const ENTRY_BYTES: u64 = 120;
-/// What a record costs beside its weight.
+/// The memory that a record takes beyond `Record::weight`.
 const RECORD_BYTES: usize = 104;
-/// Entries expected when the cache is full; only the size of the ghost list depends on it.
+/// The expected size of an entry. It only determines the size of the cache's ghost list.
 const ENTRY_BYTES_EXPECTED: u64 = 512;
 /// About what the shortest entries cost. Capacity for that many is reserved up front: a hash table that grows is copied
 /// whole, and with a million entries that stalls the node for a tenth of a second. Unused capacity takes no memory.
 const ENTRY_BYTES_SHORT: u64 = 320;
-/// A slot stays in memory when its entry has gone, as most do when long values take the place of short ones.
+/// The size of a slot of the hash table. A slot stays in memory after its entry is evicted, which happens to most slots
+/// when long values replace short ones.
 const SLOT_BYTES: u64 = 96;
 /// Empty slots are counted in steps of this many.
 const EMPTY_SLOTS_STEP: usize = 4_096;
@@ -35,12 +36,12 @@ struct ByBytes;
 
 impl Weighter<RecordKey, Entry> for ByBytes {
     fn weight(&self, key: &RecordKey, entry: &Entry) -> u64 {
-        // Lighter entries would outgrow the space that is there from the beginning.
+        // With lighter entries, more would fit than the hash table has reserved room for.
         weight_of(key, entry.as_deref()).max(ENTRY_BYTES_SHORT)
     }
 }
 
-/// Hashes a name, or takes the hash that it is given. Its seed is random, so a client does not know which names
+/// Hashes a name, or passes on a hash that was computed before. Its seed is random, so a client can't know which names
 /// collide.
 #[derive(Clone, Copy)]
 struct NameHasher(u64);
@@ -67,7 +68,8 @@ impl Hasher for NameHasher {
     }
 }
 
-/// Stands for the first entry that may have this hash. It only fetches the name, which the real look-up will compare.
+/// A key for prefetching: it matches the first entry that may have this hash. It only touches the entry's name, which
+/// the real look-up will compare.
 #[derive(Hash)]
 struct Hashed(u64);
 
@@ -81,9 +83,9 @@ impl Equivalent<RecordKey> for Hashed {
 pub(crate) struct RecordCache {
     records: Cache<RecordKey, Entry, ByBytes, NameHasher>,
     hasher: NameHasher,
-    /// For entries and empty slots together.
+    /// The budget for entries and empty slots together.
     bytes_max: u64,
-    /// The most entries that it ever had.
+    /// The most entries that the cache has ever had.
     slots: usize,
     /// Fingerprints of the keys that [`Self::admits`] has refused, about as many as there can be entries.
     refused: Vec<u16>,
@@ -104,12 +106,12 @@ impl RecordCache {
         }
     }
 
-    /// `None`: not known here. `Some(None)`: known to be absent.
+    /// `None` if the record is not cached; `Some(None)` if it is known to be absent.
     pub(crate) fn get(&self, key: &RecordKey) -> Option<&Entry> {
         self.records.get(key)
     }
 
-    /// This does not count as a use of the record.
+    /// Whether the record is cached. Unlike `get`, this does not count as a use for eviction.
     pub(crate) fn has(&self, key: &RecordKey) -> bool {
         self.records.peek(key).is_some()
     }
@@ -124,7 +126,7 @@ impl RecordCache {
         }
         for record in found.iter().filter_map(|record| record.as_lww()) {
             if let Payload::Value(value) = &record.payload {
-                // The count of its references lies elsewhere than its bytes.
+                // Touch the value's reference count too, which lies apart from its bytes.
                 black_box((
                     value.data.first().copied(),
                     value.data.last().copied(),
@@ -134,8 +136,8 @@ impl RecordCache {
         }
     }
 
-    /// Whether a record that was cheap to read is worth an entry. A full cache takes it only the second time, as
-    /// TinyLFU's doorkeeper does: to evict another costs a good part of a read, and most are not asked for again.
+    /// Whether a record that was cheap to read is worth caching. A full cache admits it only on its second read, as
+    /// TinyLFU's doorkeeper does: an eviction costs a good part of a read, and most records are not read again.
     pub(crate) fn admits(&mut self, key: &RecordKey) -> bool {
         if self.records.weight() < self.records.capacity() / 16 * 15 {
             return true;
@@ -145,14 +147,14 @@ impl RecordCache {
         std::mem::replace(&mut self.refused[at], fingerprint) == fingerprint
     }
 
-    /// What a read found; `record` is of exact size already.
+    /// Caches the result of a read. `record` must not share a larger buffer.
     pub(crate) fn fill(&mut self, key: &RecordKey, record: Entry) {
         self.records.insert(key.clone(), record);
         self.slots = self.slots.max(self.records.len());
         self.set_bytes_max(self.bytes_max);
     }
 
-    /// What a commit will make of the record.
+    /// Caches a copy of the record that a commit is writing.
     pub(crate) fn put(&mut self, key: &RecordKey, record: &Record) {
         // Only an insert evicts, so a record that grows is not changed in place.
         if let Some(mut held) = self.records.get_mut(key)
@@ -196,7 +198,7 @@ pub(crate) fn weight_of(key: &RecordKey, record: Option<&Record>) -> u64 {
     ENTRY_BYTES + (allocated_bytes(key.as_bytes().len()) + record_bytes) as u64
 }
 
-/// Puts a copy of `record` in the place of another, whose value's memory is used again if it is as long.
+/// Overwrites `held` with a copy of `record`. The old value's buffer is reused if it has the same length.
 fn overwrite(held: &mut Record, record: &Record) {
     if let (Record::Lww(held), Record::Lww(record)) = (&mut *held, record)
         && let (Payload::Value(own), Payload::Value(value)) = (&mut held.payload, &record.payload)

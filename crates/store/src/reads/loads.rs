@@ -16,17 +16,18 @@ use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
 
-/// What a load has met decides on read-ahead for this many more.
+/// The outcome of an inline load influences read-ahead during this many further loads.
 const RECENT_LOADS: u32 = 256;
 /// For fewer keys, waking the helper costs more than it saves.
 const READ_AHEAD_KEYS_MIN: usize = 4;
-/// More would fill the disk's queue, and then the node's thread would wait.
+/// More keys would fill the disk's queue, and then the node's thread would wait.
 const READ_AHEAD_KEYS_MAX: usize = 64;
-/// The share of failed attempts is an average over about this many, in thousandths.
+/// The share of failed inline loads is a moving average over about this many attempts.
 const SHARE_WEIGHT: u32 = 16;
-/// Above this share, loaders get the records at once. To start a read of the disk costs more than to hand it over.
+/// If more inline loads than this fail, records go to the loader threads without an attempt: starting a disk read costs
+/// the node's thread more than handing it over.
 const MISSED_PER_MILLE_MAX: u32 = 400;
-/// One record in this many is attempted even then, to notice a change.
+/// While attempts are skipped, one record in this many is still attempted, to notice a change.
 const PROBE_EVERY: u32 = 16;
 
 /// The other operations that wait for the same record.
@@ -55,7 +56,8 @@ pub(crate) struct Loads {
 }
 
 impl Loads {
-    /// Waits for a record; true if it must be asked for, under this token.
+    /// Registers `token` as waiting for a record. True if no current load of it is under way, so the caller must start
+    /// one under this token.
     pub(crate) fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
         if let Some(first) = self.newest.get(key)
             && let Some(load) = self.loads.get_mut(first)
@@ -104,7 +106,7 @@ impl Loads {
     }
 }
 
-/// Reads a record, and notes how long that took. One that it may not wait for is `Unreadable`.
+/// Reads a record, and notes how long that took. A read that `wait` forbids fails with `Unreadable`.
 pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Option<Arc<Record>>, StoreError> {
     let delay = lock(&shared.faults).read_delay;
     if wait == Wait::Never && !delay.is_zero() {
@@ -125,25 +127,26 @@ pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Optio
     decoded.map_err(|_| StoreError::Damaged)
 }
 
-/// The node's thread's own attempts at the records that are not cached.
+/// Loads uncached records inline, on the node's thread, where that needs no wait for the disk.
 #[derive(Default)]
 pub(crate) struct InlineLoads {
-    /// The record of the last one, if that has failed. The core asks for it several times in a row.
+    /// The key of the last attempt, if that failed. The core asks for the same record several times in a row.
     missed: Option<RecordKey>,
-    /// Counts down from [`RECENT_LOADS`] after one that found a record.
+    /// Counts down from [`RECENT_LOADS`] after an attempt that found a record or failed.
     found_lately: u32,
-    /// The same after one that would have waited for the disk.
+    /// Counts down from [`RECENT_LOADS`] after an attempt that would have waited for the disk.
     missed_lately: u32,
     /// The share of the last attempts that have failed.
     missed_per_mille: u32,
     /// The records that were not attempted since the last one that was.
     skipped: u32,
-    /// So many of the next records were read ahead, and are attempted in any case.
+    /// This many of the next records were read ahead, so they are attempted in any case.
     ahead: Cell<usize>,
 }
 
 impl InlineLoads {
-    /// `None` if it would probably wait for the disk. What can't be read is left to a loader too, which says why.
+    /// Tries to load a record. `None` if that would probably wait for the disk. A read that fails also gives `None`,
+    /// and is left to a loader thread, which reports the error.
     pub(crate) fn load(&mut self, shared: &Shared, key: &RecordKey) -> Option<Option<Arc<Record>>> {
         if self.missed.as_ref() == Some(key) {
             return None;
@@ -174,8 +177,8 @@ impl InlineLoads {
         loaded
     }
 
-    /// Begins with the records that will be asked for next, and are not cached. New keys are not worth it: filters
-    /// answer for them.
+    /// Starts reading the uncached records that will be asked for next. It does nothing if recent loads found no
+    /// records, since Bloom filters answer quickly for new keys.
     pub(crate) fn read_ahead<'a>(&self, shared: &Shared, keys: impl Iterator<Item = &'a RecordKey>) {
         if self.found_lately == 0 {
             return;
@@ -234,7 +237,7 @@ mod tests {
         for (number, expected) in [(0, 1), (1, 2), (2, 3)] {
             let key = RecordKey::new(BucketId(2), number, b"", b"");
             flush(&key, 1);
-            // Twice in a row caches the block, so the helper finds it on any file system.
+            // Reading a block twice in a row caches it, so the helper finds it on any file system.
             (0..2).for_each(|_| drop(tables.get(key.as_bytes(), Wait::Always)));
             ahead.look_up(std::slice::from_ref(&key), tables);
             match expected {

@@ -23,28 +23,28 @@ use crate::wal::memtable::Name;
 use crate::wal::unflushed::WalValue;
 use crate::wal::window::Window;
 
-/// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
+/// A scan takes at most this many more names from the memtables than it needs records. If they are all removals, the
 /// page ends early.
 const REMOVED_MAX: usize = 1_000;
 /// A page ends early when it has passed this many tombstones: about a millisecond's work.
 const TOMBSTONES_MAX: u64 = 4_000;
-/// A background scan passes so many names before it yields. Beside a saturating load pages are no longer, and their
-/// work must keep its floor.
+/// A background scan passes this many names before it first yields. Under a saturating load its pages are no longer
+/// than this, and yielding within them would push background work below its guaranteed rate.
 const UNYIELDING_NAMES: usize = 64;
 
-/// A range as it was when the scan was made. Any thread may read it later.
+/// A snapshot of a range, which any thread may read later.
 pub(crate) struct Scan {
     in_log: Arc<[(Name, WalValue)]>,
-    /// It has none of the names in the log.
+    /// The tables' entries, without the names that `in_log` overrides.
     in_tables: Box<dyn Iterator<Item = Entry> + Send>,
     direction: Direction,
     records_max: usize,
-    /// The range was cut here, because the log holds more names than the page needs.
+    /// Where the next page begins, if the range was cut because the memtables hold more names than this page needs.
     rest: Option<Bytes>,
 }
 
 impl Scan {
-    /// Reads nothing from the disk yet.
+    /// Takes the snapshot. The records are not read from the disk yet.
     pub(crate) fn new(range: Range, direction: Direction, records_max: usize, shared: &Shared) -> Self {
         let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
         let newest = unflushed.newest_number();
@@ -58,7 +58,7 @@ impl Scan {
             (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),
             _ => Bytes::copy_from_slice(name),
         });
-        // The tables may wait for the disk. The writer must not wait with them.
+        // Unlock the memtables first: the tables may wait for the disk, and the writer must not wait with them.
         drop(names);
         drop(unflushed);
         let (newer, mut passed) = (Arc::clone(&in_log), 0);
@@ -77,7 +77,7 @@ impl Scan {
         };
         let in_tables = shared.tables.entries(start, end, direction, is_current);
         if lock(&shared.unflushed).newest_number() != newest {
-            // The tables may hold a later commit than the names.
+            // A segment has ended meanwhile, so the tables may hold a later commit than `in_log`. Start again.
             return Self::new(range.clone(), direction, records_max, shared);
         }
         Self {
@@ -93,11 +93,11 @@ impl Scan {
         Self::new(range.clone(), Direction::Forwards, records_max as usize, shared)
     }
 
-    /// Lends each name and what is stored under it, in order, until `visit` answers false. `None` is a tombstone.
+    /// Calls `visit` with each name and its value, in order, until it returns false. A value of `None` is a tombstone.
     pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
         let (mut in_log, mut window) = (&self.in_log[..], Window::default());
         loop {
-            // An error of the tables comes before any later name of the log, so no page has a hole.
+            // An error in the tables is returned before any later name from the log, so that no page has a hole.
             let entry = self.in_tables.next().transpose()?;
             let is_earlier = |name: &[u8]| {
                 let later = entry.as_ref().map(|(later, _)| &later[..]);
@@ -132,8 +132,8 @@ impl Scan {
         Ok(page)
     }
 
-    /// The same for background work. Its records share one allocation, since none is kept for long. It passes all
-    /// tombstones again and again, and nobody waits for it, so those are not counted.
+    /// Like [`Self::page`], for background work. The records share one allocation, since none is kept for long. Skipped
+    /// tombstones are not counted: background work passes all of them again and again, and nobody waits for it.
     pub(crate) fn background_page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
         let (mut page, mut extents, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
         page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
@@ -165,7 +165,7 @@ impl Scan {
         Ok(summarizer.finish(next))
     }
 
-    /// Lends the names and stored forms of a page, and answers where the next page begins.
+    /// Calls `visit` with the names and values of one page, and returns where the next page begins.
     fn visit_page(
         mut self,
         bytes_max: usize,
@@ -263,7 +263,8 @@ mod tests {
         }
     }
 
-    /// The scan waits for the reader. Of two fields that are set together meanwhile, it must not show only one.
+    /// A scan may wait for the reader thread. If two fields are set together meanwhile, it must not show only one of
+    /// them.
     #[test]
     fn a_scan_that_is_read_late_shows_no_half_of_a_later_commit() {
         let (_dir, shared, mut writer) = new_log();

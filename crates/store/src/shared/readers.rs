@@ -12,23 +12,23 @@ use crate::shared::state::Shared;
 /// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the
 /// page cache.
 const WAITING_EACH: usize = 2;
-/// With so many reads waiting, none is added that nobody has asked for.
+/// With this many reads waiting, hints are dropped.
 const WAITING_HINTS_MAX: usize = 4;
 
-/// Gives the answer, if anybody waits for one.
+/// A queued read. It returns the answer, unless it is a hint for which nobody waits.
 type Read = Box<dyn FnOnce(&Shared) -> Option<(Token, StoreReply)> + Send>;
 
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Read>,
-    /// Those that have begun to run.
+    /// The number of threads that have started.
     threads: usize,
     /// Threads that sleep, and that nobody has woken yet.
     idle: usize,
     is_closed: bool,
 }
 
-/// Some threads and the reads that wait for them, bounded by the operations that the core admits.
+/// A queue of reads, served by one or more threads. It is bounded by the operations that the core admits.
 #[derive(Default)]
 pub(crate) struct Readers {
     state: Mutex<State>,
@@ -36,7 +36,7 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Answers `token` with what is read.
+    /// Queues a read, whose result answers `token`.
     pub(crate) fn push(
         &self,
         token: Token,
@@ -46,7 +46,7 @@ impl Readers {
         self.add(lock(&self.state), Box::new(answer));
     }
 
-    /// Does work that only makes later reads quicker, unless the threads are busy.
+    /// Queues work that only speeds up later reads. It is dropped if the threads are busy.
     pub(crate) fn hint(&self, work: impl FnOnce(&Shared) + Send + 'static) {
         let state = lock(&self.state);
         if state.waiting.len() < WAITING_HINTS_MAX {
@@ -68,13 +68,13 @@ impl Readers {
         }
     }
 
-    /// Nobody asks any more; what waits is still read.
+    /// Lets the threads end once they have finished the queued reads.
     pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.arrived.notify_all();
     }
 
-    /// What one thread does until the end.
+    /// The main loop of a reader thread.
     pub(crate) fn run(&self, shared: &Shared) {
         lock(&self.state).threads += 1;
         let mut answers = Vec::new();
@@ -87,7 +87,7 @@ impl Readers {
         }
     }
 
-    /// The next read, as soon as there is one; `None`: there will be no more.
+    /// Waits for the next read. `None` once the queue is closed and empty.
     fn take(&self) -> Option<Read> {
         let mut state = lock(&self.state);
         while state.waiting.is_empty() && !state.is_closed {

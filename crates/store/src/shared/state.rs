@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     pub reader: Readers,
     /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
     pub background: Readers,
-    /// The same for the scrub and for discards, which may take minutes.
+    /// The thread for the scrub and for discards, which may take minutes. It also has a lower priority.
     pub scrub_reader: Readers,
     pub read_latency: ReadLatency,
     /// The thread that looks up the keys of pipelines ahead of the node's thread.
@@ -37,13 +37,13 @@ pub(crate) struct Shared {
     pub faults: Mutex<Faults>,
     /// What the threads have counted.
     pub stats: Mutex<StoreStats>,
-    /// When the batch that is being written was begun.
+    /// When the writer began its current batch; `None` while it is idle.
     pub batch_since: Mutex<Option<Instant>>,
     /// Tombstones that requests' scans have skipped since garbage was last compacted away.
     pub tombstones_passed: AtomicU64,
-    /// The disk has too little space for all writes.
+    /// Disk space is so short that some or all writes are refused.
     pub is_space_short: AtomicBool,
-    /// Set by the writer, until the store is reopened.
+    /// Set by the writer when a write or sync has failed for good. It stays set until the store is reopened.
     pub out_of_service: AtomicBool,
 }
 

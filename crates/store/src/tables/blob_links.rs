@@ -1,5 +1,5 @@
-//! Blob links: which value files each table points to. `lsm-tree` reads that from the table when it drops it, which an
-//! I/O error prevents. So it is read while the table is sound, and kept.
+//! Blob links: which value files each table points to. `lsm-tree` reads that from a table when it drops it, which an
+//! I/O error prevents. So the links are read while the table is readable, and kept in memory.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,12 +10,12 @@ use lsm_tree::{AbstractTree, AnyTree, Table, TableId};
 
 use crate::tables::error::guard;
 
-/// For each table, what becomes garbage with it.
+/// For each table, the separated values that become garbage when it is dropped.
 #[derive(Default)]
 pub(super) struct BlobLinks(BTreeMap<TableId, FragmentationMap>);
 
 impl BlobLinks {
-    /// Keeps those of these tables, and no others.
+    /// Reads the links of the tables that are new, and forgets those of the tables that are gone.
     pub(crate) fn follow<'a>(&mut self, tables: impl Iterator<Item = &'a Table>) {
         let mut before = std::mem::take(&mut self.0);
         for table in tables {
@@ -24,8 +24,8 @@ impl BlobLinks {
         }
     }
 
-    /// Lets `lsm-tree` read zeros in place of the table, which say that it points to no file. Adds what it does point
-    /// to to `garbage`.
+    /// Makes `lsm-tree` read zeros in place of an unreadable table, which it takes to mean that the table has no links.
+    /// Adds the table's real links to `garbage`.
     pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
         if let Some(handles) = &tree.tree_config().descriptor_table {
             handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());

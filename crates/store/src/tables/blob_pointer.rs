@@ -10,20 +10,20 @@ use lsm_tree::{InternalValue, ValueType};
 
 pub(super) struct BlobPointer {
     pub file: u64,
-    /// On the disk.
+    /// The value's length on the disk, compressed.
     pub bytes: u64,
-    /// Uncompressed.
+    /// The value's uncompressed length.
     pub value_bytes: u64,
 }
 
 impl BlobPointer {
-    /// The file, for a tree in `dir`.
+    /// The path of the value file, for a tree in `dir`.
     pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("blobs/{}", self.file))
     }
 }
 
-/// `None` if the entry holds its value itself.
+/// Decodes an entry's pointer. `None` if the entry holds its value itself.
 pub(super) fn pointer_of(entry: &InternalValue) -> Option<BlobPointer> {
     if entry.key.value_type != ValueType::Indirection {
         return None;

@@ -1,5 +1,5 @@
-//! Damaged tables: two ways to get rid of one. Both keep what can be read, and never let an older version resurface in
-//! place of a lost one.
+//! Two ways to get rid of a damaged table: discarding its range, and copying all tables for a salvage. Both keep what
+//! can be read, and never let an older version resurface in place of a lost one.
 
 use std::io;
 use std::path::PathBuf;
@@ -24,9 +24,11 @@ use crate::tables::runs::Among;
 use crate::tables::trees::Tables;
 use crate::tables::writes::{Item, flush, merge};
 
-/// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
+/// A discard rewrites readable records in flushes of this size. Each flush must yield one table, and `lsm-tree` would
+/// begin another at 64 MiB.
 const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
-/// What is written anew in all. It needs space on the disk and in the manifest, and flushes wait meanwhile.
+/// The most that one discard rewrites. It needs space on the disk and runs in the manifest, and other flushes wait
+/// meanwhile.
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
@@ -37,24 +39,25 @@ impl Tables {
         lock(&self.corrupt).extend(corrupt);
     }
 
-    /// True while merges wait for a damaged file to be given up.
+    /// True while merges wait for a damaged file to be discarded.
     pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Relaxed)
     }
 
-    /// If damage is left, the next merge meets it again, and tells of it.
+    /// Lets merges run again. If damage is left, the next merge meets it again and reports it.
     pub(crate) fn resume_merges(&self) {
         self.is_damaged.store(false, Relaxed);
     }
 
-    /// Reads the files again that have had I/O errors. Gives those whose errors last.
+    /// Rereads the files that have had I/O errors, and returns those whose errors persist.
     pub(crate) fn probe(&self) -> Vec<PathBuf> {
         self.read_errors.probe(&self.records.control_file(), Instant::now())
     }
 
-    /// Discards every table whose names lie between those two, since `lsm-tree` can't drop one alone. First it rewrites
-    /// what can be read in that range, which may be the last copy. It removes the other names, or older tables would
-    /// expose versions that were since replaced. If the damaged table reaches beyond the range, its sound blocks stay.
+    /// Discards every table that lies within the corrupt range, since `lsm-tree` can't drop a single table. First it
+    /// rewrites the readable records of that range, which may be the last copies. It writes tombstones for the other
+    /// names, or older tables would expose versions that were since replaced. If the damaged table reaches beyond the
+    /// range, its intact blocks are kept.
     pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let discarded = self.drop_damaged_range(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
@@ -69,7 +72,7 @@ impl Tables {
 
     pub(super) fn drop_damaged_range(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
         let records = &self.records;
-        // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
+        // A running merge would delay the discard, and could move records that must be dropped into a table that stays.
         let _no_merge = records.stop_merge();
         let names = |among| distinct(records.read().names(first, last, among));
         let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
@@ -83,7 +86,8 @@ impl Tables {
             Some(item.inspect(|item| (saved, space) = (item.0.clone(), space.saturating_sub(weight(item)))))
         });
         let mut items = items.peekable();
-        // No record has this name. A table that reaches up to it does not lie between the two, and stays.
+        // No record has this name. Each new table ends with it, so that it reaches beyond the range and is not dropped
+        // below.
         let beyond = Bytes::from([&last.max(&metadata::range().start)[..], &[0]].concat());
         while items.peek().is_some() {
             let mut bytes = 0;
@@ -98,18 +102,21 @@ impl Tables {
             let garbage = self.blank_unreadable(tree, &KeyRange::new((first[..].into(), last[..].into())))?;
             let has_left_values = !garbage.is_empty();
             tree.drop_range(&first[..]..=&last[..])?;
-            // Even without garbage: `lsm-tree` holds the dropped files until its next change.
+            // Register a change even without garbage, since `lsm-tree` holds on to the dropped files until its next
+            // change.
             tree.register_tables(&[], None, has_left_values.then_some(garbage), &[], NEWEST)?;
             Ok(has_left_values)
         })?;
         if has_left_values {
-            // Any merge removes the files that are all garbage. If this one fails, the next does.
+            // Any merge, even this one of an empty level, deletes the value files that hold only garbage. If it fails,
+            // the next merge does that.
             let _ = records.write(|tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST));
         }
         Ok(())
     }
 
-    /// Makes the unreadable tables of a range fit to be dropped. Gives the values that go with them.
+    /// Prepares the unreadable tables of a range for being dropped. Returns the separated values that become garbage
+    /// with them.
     fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<FragmentationMap> {
         let mut garbage = FragmentationMap::default();
         for table in tree.current_version().iter_tables() {
@@ -123,7 +130,8 @@ impl Tables {
         Ok(garbage)
     }
 
-    /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.
+    /// Copies all readable records into the empty tables `to`. Returns the number of entries of which not even the name
+    /// could be read.
     pub(crate) fn copy_readable(&self, to: &Self) -> io::Result<usize> {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
@@ -132,12 +140,12 @@ impl Tables {
             .map(|name| self.read_or_remove(name?))
             .filter_ok(|item| item.1.is_some());
         flush(&to.records, items)?;
-        // In the last level no merge has to take them all at once.
+        // Move the copy to the last level, or the next merge would have to take all of it at once.
         merge(&to.records, MoveDown(0, 6))?;
         Ok(unread)
     }
 
-    /// The name with its record; without one if it was removed or is lost.
+    /// Reads a name's record for rewriting. The item is a removal if the record was removed or is lost.
     fn read_or_remove(&self, name: Bytes) -> Item {
         match guard(|| self.records.read().get(&name, Wait::Always)) {
             Err(error) if is_lost(&error) => {

@@ -1,4 +1,5 @@
-//! Errors of the tables. What they held is still there, and a retry may succeed. The error's kind says more:
+//! Errors of the tables. After an error the tables still hold their data, and a retry may succeed. The error's kind
+//! tells the cause:
 //!
 //! - `InvalidData`: damage. A file's content differs from what was written, or its I/O errors persist.
 //! - `Other`: `lsm-tree` gave up. The files' checksums tell whether something is damaged.
@@ -26,7 +27,7 @@ pub(super) fn unusable(why: impl Display) -> io::Error {
 
 fn from_engine(error: Error) -> io::Error {
     match error {
-        // A file that ends before what its index says is in it is damaged.
+        // An unexpected end of file is damage: the file is shorter than its index says.
         Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => error,
         Error::Io(_)
         | Error::ChecksumMismatch { .. }
@@ -48,13 +49,13 @@ fn from_panic(panic: Box<dyn Any + Send>) -> io::Error {
     }
 }
 
-/// True if no later try can read it either.
+/// True if the data are damaged or missing, so that no retry can succeed.
 pub(crate) fn is_lost(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound)
 }
 
-/// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
-/// after any other failure the next read may succeed.
+/// Classifies a failed read. Only a record that is `Damaged` may be overwritten without being read: after any other
+/// failure the next read may succeed.
 pub(super) fn to_store_error(error: io::Error) -> StoreError {
     if error.kind() == ErrorKind::WouldBlock {
         return StoreError::Unreadable;
@@ -69,7 +70,7 @@ pub(super) fn to_store_error(error: io::Error) -> StoreError {
 /// Tells a system error from damage.
 pub(super) fn to_open_error(error: io::Error, dir: &Path) -> OpenError {
     match error.kind() {
-        // The trailer was looked for before the beginning of the file.
+        // `lsm-tree` has tried to seek to a trailer before the beginning of the file.
         ErrorKind::InvalidInput => OpenError::damaged(dir, "a table is empty, or lacks its end"),
         ErrorKind::InvalidData | ErrorKind::NotFound | ErrorKind::Other => OpenError::damaged(dir, error.to_string()),
         _ => OpenError::io(dir)(error),
@@ -80,13 +81,14 @@ thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// True while a panic of this thread becomes an error: a panic hook that ends the process is to let it pass.
+/// True while this thread's panics are caught and turned into errors. A panic hook that ends the process must let those
+/// pass.
 #[must_use]
 pub fn is_guarded() -> bool {
     IS_GUARDED.get()
 }
 
-/// Calls `lsm-tree`, which meets some kinds of damage with a panic.
+/// Calls `lsm-tree` and turns its panics into errors, since it panics on some kinds of damage.
 pub(super) fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> io::Result<T> {
     let before = IS_GUARDED.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));

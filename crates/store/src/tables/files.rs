@@ -14,27 +14,28 @@ use crate::tables::trash;
 use crate::tables::tree::Tree;
 use crate::tables::trees::Tables;
 
-/// Files with separated values come after tables, and those of facts after all others.
+/// These bits keep the numbers of files distinct. Value files sort after tables, and the files of facts after all
+/// others.
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
 
-/// A file that a table depends on.
+/// A table's file, or a file of separated values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableFile {
     pub path: PathBuf,
     /// XXH3-128 of the whole file, as the manifest has it.
     pub sum: u128,
     pub bytes: u64,
-    /// First and last names of the tables that depend on it.
+    /// The ranges of the tables that depend on this file.
     pub names: Vec<NameRange>,
 }
 
 impl Tables {
-    /// All files, by a number that no other one ever has.
+    /// All files, each under a number that no other file ever has.
     pub(crate) fn files(&self) -> BTreeMap<u64, TableFile> {
         let mut files = files_of(&self.records);
         for (number, mut file) in files_of(&self.facts) {
-            // Nothing of them can be given up.
+            // Facts can't be discarded, so their files report no range.
             file.names.clear();
             files.insert(FACTS | number, file);
         }
@@ -46,8 +47,8 @@ impl Tables {
         self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
     }
 
-    /// What flushes and merges that are under way have written, and what they have yet to free: files that belong to no
-    /// table.
+    /// The size of the files that belong to no table: what running flushes and merges have written so far, and what
+    /// waits in the trash.
     pub(crate) fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }
@@ -78,7 +79,7 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
         let names = names_of(table);
         let linked = guard(|| table.list_blob_file_references()).ok().flatten();
         for linked in linked.unwrap_or_default() {
-            // One that the manifest lacks is listed too, so a scrub finds it damaged.
+            // A value file that the manifest lacks is listed too, so that a scrub finds it damaged.
             let blobs = files.entry(BLOBS | (linked.blob_file_id % BLOBS)).or_default();
             blobs.path = tree.dir.join(format!("blobs/{}", linked.blob_file_id % BLOBS));
             blobs.names.push(names.clone());
@@ -98,7 +99,7 @@ fn unfinished_bytes(tree: &Tree) -> u64 {
     let folders = FOLDERS.map(|folder| std::fs::read_dir(tree.dir.join(folder)));
     let entries = folders.into_iter().flatten().flatten().flatten();
     let files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    // After the files were listed: one that was completed meanwhile is in it.
+    // Take the version after listing the files, so that it includes any file that was completed meanwhile.
     let version = tree.read().tree.current_version();
     let blobs = version.blob_files.iter().map(|blobs| blobs.path().to_path_buf());
     let tables = version.iter_tables().map(|table| table.path.to_path_buf());

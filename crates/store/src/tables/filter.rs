@@ -1,5 +1,6 @@
-//! The resident filter of a merged table. Every write of a new key asks one filter of each level, so filters are worth
-//! more than any cached record, and they are asked too often for a search through the block cache.
+//! The Bloom filter of a merged table, kept in memory ("resident"). Every write of a new key queries one filter of each
+//! level. So filters are worth more than any cached record, and are queried too often for a search through the block
+//! cache.
 
 use std::sync::OnceLock;
 
@@ -8,9 +9,9 @@ use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{Block, BlockHandle, IndexBlock};
 use lsm_tree::{Result, Table};
 
-/// The blocks of a filter, in the order of their names. Each is read when it is first asked.
+/// The blocks of a filter, in the order of their names. Each is read when it is first queried.
 pub(super) struct ResidentFilter {
-    /// The start of each block's last name.
+    /// For each block, the first 16 bytes of its last name, as given by [`start_of`].
     starts: Box<[u128]>,
     blocks: Box<[(BlockHandle, OnceLock<FilterBlock>)]>,
 }
@@ -35,8 +36,8 @@ impl ResidentFilter {
         }
     }
 
-    /// The block in whose range a name lies. Where its start does not tell, as within one large collection, `search`
-    /// finds the block by the whole name.
+    /// The filter block in whose range a name lies. Where the name's first 16 bytes don't decide that, as within one
+    /// large collection, `search` finds the block by the whole name.
     pub(crate) fn block(
         &self,
         name: &[u8],
@@ -60,7 +61,7 @@ impl ResidentFilter {
     }
 }
 
-/// Of two names with different starts, the one with the lower start comes first.
+/// The first 16 bytes of a name as a number. Names whose numbers differ sort like their numbers.
 fn start_of(name: &[u8]) -> u128 {
     let mut start = [0; 16];
     let length = name.len().min(start.len());

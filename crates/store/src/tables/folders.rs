@@ -8,7 +8,7 @@ use itertools::Itertools;
 /// Where a tree keeps its tables, and its separated values.
 pub(super) const FOLDERS: [&str; 2] = ["tables", "blobs"];
 
-/// The numbers that the files in `folder` have for their names.
+/// The names of the files in `folder`, as far as they are numbers.
 pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
     let entries = std::fs::read_dir(folder)?;
     entries

@@ -27,21 +27,23 @@ const ENTRY_BYTES: u64 = 64;
 pub(crate) const TOMBSTONE_BYTES: u64 = ENTRY_BYTES + 32;
 /// Less garbage is not worth a flush and a merge.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// A merge must remove one part in this many of what it reads. So it writes at most four bytes for each that it frees.
+/// A merge is worthwhile if at least one part in this many of what it reads is garbage. So it writes at most four bytes
+/// for each that it frees.
 const GARBAGE_PART_MIN: u64 = 5;
 /// The sample size: how many names of a table are looked up.
 const SAMPLE_NAMES: u64 = 1_024;
-/// They come from at most this many of its blocks.
+/// The sampled names come from at most this many of the table's blocks.
 const SAMPLE_BLOCKS: u64 = 128;
-/// A survey begins no further table after this long, since merges that are due wait meanwhile.
+/// After this long an estimate starts on no further table, since merges that are due wait meanwhile.
 const ESTIMATE_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// What a merge of all tables would free and what it would read, in bytes.
 pub(crate) struct Garbage {
     pub bytes: u64,
-    /// The part of it that is known to lie in files of values. Only a merge of all tables can rewrite those.
+    /// The part of `bytes` that is known to lie in value files. Only a merge of all tables can rewrite those.
     values_bytes: u64,
-    /// Separated values don't count: they stay where they are unless a quarter of their file is garbage.
+    /// What the merge would read. Separated values don't count: they stay where they are unless a quarter of their file
+    /// is garbage.
     read_bytes: u64,
 }
 
@@ -50,14 +52,16 @@ impl Garbage {
         self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
     }
 
-    /// Once merges of ranges have begun, they go on until half as much is left.
+    /// Whether to continue merging ranges. The threshold is half that for beginning, and garbage in value files does
+    /// not count.
     pub(crate) fn is_worth_a_range(&self) -> bool {
         self.bytes - self.values_bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / (2 * GARBAGE_PART_MIN))
     }
 }
 
 impl Tables {
-    /// Looks at tables that are new. False if some are left for the next call.
+    /// Estimates the garbage that new tables have made. False if time ran out, and some tables are left for the next
+    /// call.
     pub(crate) fn estimate_garbage(&self) -> bool {
         let until = Instant::now() + ESTIMATE_TIME_MAX;
         [&self.records, &self.facts]
@@ -65,7 +69,7 @@ impl Tables {
             .all(|tree| update_estimate(tree, until))
     }
 
-    /// As far as it is surveyed.
+    /// A tree's garbage, as far as it has been estimated.
     pub(crate) fn garbage(&self, kind: TreeKind) -> Garbage {
         let (tree, mut read_bytes) = (self.tree(kind), 0);
         let (current, mut estimate) = (tree.read(), lock(&tree.estimate));
@@ -85,17 +89,17 @@ impl Tables {
         }
     }
 
-    /// What becomes garbage when the name is written again, in bytes.
+    /// How many bytes become garbage if the name is written again.
     pub(crate) fn stored_bytes(&self, name: &[u8]) -> u64 {
         stored_bytes(&self.tree_of(name).read(), 0, name)
     }
 
-    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or
-    /// if commits came to wait for it.
+    /// Merges all tables into the last level, which also drops tombstones. False if they don't fit into half of
+    /// `space`, or if the merge was cancelled because commits wait.
     pub(crate) fn compact(&self, kind: TreeKind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
-        // One merge finds the garbage in files of values. The next ones remove it, a part at a time.
+        // The first merge only finds the garbage in value files. The following ones remove it, a part at a time.
         loop {
             let space = self.fit_into(space) / 2;
             tree.control.may_wait.store(true, Relaxed);
@@ -105,7 +109,7 @@ impl Tables {
                 return Ok(false);
             }
             if tree.read().tree.stale_blob_bytes() > 0 {
-                // This level is empty. Any merge removes the files that are all garbage.
+                // Level 1 is empty, but any merge deletes the value files that hold only garbage.
                 merge_by(tree, |tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST))?;
             }
             let values = tree.read().tree.stale_blob_bytes();
@@ -113,7 +117,7 @@ impl Tables {
                 lock(&tree.estimate).values_left = values;
                 return Ok(true);
             }
-            // Merges that are due come first. What is left is found again.
+            // Merges that are due take precedence. A later check finds the remaining garbage again.
             if !self.garbage(kind).is_worth_a_merge() || tree.read().unmerged > 0 {
                 return Ok(true);
             }
@@ -122,7 +126,7 @@ impl Tables {
 }
 
 fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
-    // Not the list of tables itself: the merge would wait for it to be let go.
+    // Keep only the tree, not the snapshot: the merge waits until the old snapshot has been dropped.
     let index = tree.read().tree.clone();
     let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.control))?;
     drop(index);
@@ -132,7 +136,7 @@ fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
 
 fn update_estimate(tree: &Tree, until: Instant) -> bool {
     loop {
-        // A flush waits for the list of tables to be let go, so it is held for one look-up at a time.
+        // A flush waits until the old snapshot has been dropped, so a snapshot is held for only one look-up at a time.
         let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flat_map(|run| run.to_vec()));
         let mut estimate = lock(&tree.estimate);
         estimate
@@ -148,7 +152,8 @@ fn update_estimate(tree: &Tree, until: Instant) -> bool {
     }
 }
 
-/// What can't be read counts as nothing. It is for merges and the scrub to report.
+/// Estimates from a sample how many bytes a table replaces in older ones. Read errors count as no garbage; merges and
+/// the scrub report them.
 fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
     let sample = guard(|| table.sample(SAMPLE_BLOCKS, SAMPLE_NAMES)).unwrap_or_default();
     let replaced = sample.into_iter().map(|(name, weight)| {
@@ -159,7 +164,7 @@ fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
     replaced.sum::<f64>() as u64
 }
 
-/// What the newest record of a name takes, in the runs from this one on.
+/// The size of a name's newest record, in the runs from `first_run` on.
 fn stored_bytes(current: &TreeSnapshot, first_run: usize, name: &[u8]) -> u64 {
     let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
     found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
@@ -183,7 +188,7 @@ mod tests {
         (dir, tables)
     }
 
-    /// Values can't be compressed. A length of 0 removes.
+    /// Flushes incompressible values of this length. A length of 0 removes the names.
     fn write(tables: &Tables, numbers: impl Iterator<Item = u32>, length: usize) {
         let items = numbers.map(|number| {
             let mut stored = vec![0; length];

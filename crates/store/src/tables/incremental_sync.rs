@@ -15,13 +15,15 @@ use crate::tables::folders::{FOLDERS, numbers_in};
 
 const PERIOD: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 2 << 20;
-/// The files that grow are among this many with the highest numbers.
+/// Only this many files with the highest numbers are watched, since new files are the ones that grow.
 const NEWEST_FILES: usize = 8;
-/// The folders are listed again after this many times as long as that took: at a terabyte they have 16,000 files.
+/// The pause between two listings of the folders is this multiple of a listing's duration: at a terabyte they have
+/// 16,000 files.
 const LISTING_FACTOR: u32 = 50;
 
-/// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count:
-/// Linux (4.13 and later) reports a failed write to the writer's own handle too.
+/// Runs a flush or a merge of the tree in `dir`, while another thread syncs its growing files. Durability does not rest
+/// on these syncs, so their errors are ignored: Linux (4.13 and later) reports a failed write to the writer's own
+/// handle too.
 pub(super) fn with_incremental_sync<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_writes, ended) = channel::<()>();
@@ -50,7 +52,7 @@ fn newest_in(folder: &Path) -> Vec<PathBuf> {
     numbers.map(|number| folder.join(number.to_string())).collect()
 }
 
-/// `synced` has the length of each file at its last sync.
+/// Syncs a file if it has grown by a piece. `synced` has the length of each file at its last sync.
 fn sync_grown(path: &Path, synced: &mut BTreeMap<PathBuf, u64>) -> io::Result<()> {
     let bytes = path.metadata()?.len();
     if bytes >= *synced.entry(path.to_owned()).or_insert(bytes) + PIECE_BYTES {

@@ -1,8 +1,8 @@
-//! Levels: which tables a merge takes. `lsm-tree` admits no strategy but its own, so this module steers its leveled one
-//! by the sizes that it allows each level.
+//! Levels: which tables a merge takes. `lsm-tree` accepts no custom strategy, so this module steers its leveled
+//! strategy through the size that each level is allowed.
 //!
-//! Level 0 has what was flushed. The last level has most records, and only there do tombstones go. Levels between them
-//! are added from below as the tree grows.
+//! Level 0 holds flushed tables. The last level holds most records, and only there are tombstones dropped. Levels
+//! between them are added from below as the tree grows.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,17 +14,17 @@ use crate::tables::tree::Tree;
 use crate::tables::trees::Tables;
 use crate::tables::writes::merge;
 
-/// The highest level between the first and the last may hold this many tables. `lsm-tree` merges level 0 when that has
-/// as many.
+/// The size of the highest intermediate level, in tables. `lsm-tree` also merges level 0 when that has this many.
 const FIRST_TABLES: u8 = 4;
 /// A level is at most this many times as large as the one above it.
 const RATIO_MAX: f32 = 10.0;
-/// No level is so much larger than the one above it.
+/// A ratio so large that no level ever reaches it.
 const RATIO_UNBOUNDED: f32 = 1e6;
 /// A tree of up to this many tables is merged as a whole to remove its garbage. An ordinary merge may read as many.
 const WHOLE_TABLES_MAX: u64 = 8;
-/// A merge of a range reads at most 50 tables of the size that it writes. Tombstones are short, so one table of them
-/// may cover more. Then larger tables are written.
+/// Multiples of the usual table size to try for the merge of a range. `lsm-tree` reads at most 50 tables of the size
+/// that it writes. A table of tombstones, which are short, may overlap more than that, and then larger tables are
+/// written.
 const RANGE_TABLE_FACTORS: [u64; 2] = [1, 4];
 
 impl Tree {
@@ -53,10 +53,11 @@ impl Tree {
 
 impl Tables {
     /// Merges one range of records into the level below, although that is not due: a table of the lowest level above
-    /// the last, with the tables that it overlaps. Repeated, that takes all garbage to the last level, where it goes.
+    /// the last, with the tables that it overlaps. Repeating that moves all garbage to the last level, where it is
+    /// dropped.
     ///
-    /// False if the tree is small enough to be merged as a whole, if no range is left that fits into `space`, or if
-    /// commits came to wait for the merge.
+    /// False if the tree is small enough to be merged as a whole, if no range is left that fits into `space`, or if the
+    /// merge was cancelled because commits wait.
     pub(crate) fn compact_range(&self, space: u64) -> io::Result<bool> {
         let tree = &self.records;
         let Some(strategy) = next_range(tree, space).filter(|_| !self.is_damaged()) else {
@@ -78,7 +79,8 @@ fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
     let growth = last_bytes as f32 / first_bytes as f32;
     let ratio = growth.powf(1.0 / steps as f32).clamp(1.0, RATIO_MAX);
     let mut ratios = vec![ratio; steps - 1];
-    // A level is added when the last one outgrows its size. That must wait until the factors have reached their bound.
+    // `lsm-tree` adds a level when the last one outgrows its allowed size. Allow it so much that this happens only once
+    // all ratios have reached `RATIO_MAX`.
     ratios.push(RATIO_MAX.powi(steps as i32) / ratio.powi(steps as i32 - 1));
     ratios
 }
@@ -102,8 +104,8 @@ fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
         Choice::Move(_) => true,
         Choice::DoNothing | Choice::Drop(_) => false,
     };
-    // No merge takes a table that reaches beyond all of the level below, and such a one would keep the turn for ever.
-    // So at last only the first two levels are emptied.
+    // `lsm-tree` merges no table that reaches beyond the whole level below, and would keep choosing that level for
+    // ever. So the last resort empties only the first two levels.
     let from_the_top = Leveled::default()
         .with_table_target_size(table_bytes)
         .with_l0_threshold(1)
@@ -142,7 +144,7 @@ mod tests {
         Bytes::copy_from_slice(&XxHash3_64::oneshot(&number.to_le_bytes()).to_be_bytes())
     }
 
-    /// Can't be compressed.
+    /// An incompressible value.
     fn value(number: u64) -> Bytes {
         Bytes::from_iter((0..12).flat_map(|word| name(number << 8 | word)))
     }

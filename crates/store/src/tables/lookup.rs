@@ -1,6 +1,7 @@
 //! Look-ups of one name in one table. `lsm-tree` parses the blocks, but this module fetches them, for three reasons: a
-//! look-up must be able to give up instead of waiting for the disk; it must cause no read-ahead; and the blocks of
-//! records, of which a random read needs a thirtieth, must not push filters and indexes out of the block cache.
+//! look-up must be able to fail instead of waiting for the disk; it must cause no read-ahead; and data blocks, of which
+//! a random read needs only a thirtieth, must not push filters and indexes out of the block cache. Filter and index
+//! have two levels, of which the upper is called the *top*.
 //!
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
@@ -27,31 +28,33 @@ use lsm_tree::{
 use crate::disk::page_cache::{self, Wait};
 use crate::tables::filter::ResidentFilter;
 
-/// Reads see the newest version of a name, and merges drop all older ones. A scan keeps its view by holding the files.
+/// The sequence number for all reads and merges: reads see the newest version of a name, and merges drop all older
+/// ones. A scan keeps its view by holding the files instead.
 pub(super) const NEWEST: SeqNo = SeqNo::MAX;
-/// `lsm-tree` keeps the top of each index in memory and does not show it, so this module has a copy. A table whose top
-/// is longer than this, as with very long names, is left to `lsm-tree`.
+/// `lsm-tree` keeps the top of each index in memory but does not expose it, so this module has a copy. If a top is
+/// larger than this, as with very long names, `lsm-tree` does the table's look-ups instead.
 const TOP_BYTES_MAX: usize = 128 << 10;
-/// After so many look-ups in a row have found their names, the filter is skipped until one does not. Reads of keys that
-/// exist then need no filters of the last level, which are nine tenths of all.
+/// After this many look-ups in a row have found their names, the filter is skipped until one does not. Reads of
+/// existing keys then need no filters of the last level, which are nine tenths of all filters.
 pub(super) const SURE_AFTER: u32 = 16;
 
-/// A table, and what its look-ups keep.
+/// A table, with the state that its look-ups keep.
 pub(super) struct TableReader {
     table: Table,
     /// The table's key in the block cache.
     id: GlobalTableId,
     /// The open files of the whole tree.
     handles: Arc<DescriptorTable>,
-    /// Its key among them. Scans need read-ahead, so they have another handle, under `id`.
+    /// The key of the look-ups' own file handle in `handles`. Scans need read-ahead, so they use another handle, under
+    /// `id`.
     handle_id: GlobalTableId,
-    /// Its filter stays in memory, outside the block cache.
+    /// Whether the table's filter stays in memory, outside the block cache.
     pub keeps_filter: bool,
     /// Read by the first look-up.
     tops: OnceLock<Tops>,
     /// The offset of the data block that was last read from the file.
     last_read: AtomicU64,
-    /// Up to [`SURE_AFTER`].
+    /// How many look-ups in a row have found their names, up to [`SURE_AFTER`].
     found_in_a_row: AtomicU32,
 }
 
@@ -78,19 +81,19 @@ impl TableReader {
         }
     }
 
-    /// What stays in memory of its filter and index, about.
+    /// Roughly how much of the table's filter and index stays in memory.
     pub(crate) fn pinned_bytes(&self) -> u64 {
         let tops = self.pinned_block_index_size() + self.regions.filter_tli.map_or(0, |top| top.size() as usize);
         let copies = if self.has_short_top() { 2 } else { 1 };
         (self.pinned_filter_size() + copies * tops) as u64 + self.kept_filter_bytes()
     }
 
-    /// The part of that which it could do without.
+    /// The part of [`Self::pinned_bytes`] that is the resident filter, which could be left to the block cache.
     pub(crate) fn kept_filter_bytes(&self) -> u64 {
         u64::from(self.keeps_filter) * ResidentFilter::bytes_of(self)
     }
 
-    /// The entry of a name; `hash` is the name's, for filters.
+    /// Looks up a name. `hash` is the name's hash for Bloom filters.
     pub(crate) fn find(&self, name: &[u8], hash: u64, wait: Wait) -> Result<Option<InternalValue>> {
         if !self.has_short_top() {
             wait.allow_unknown()?;
@@ -114,7 +117,7 @@ impl TableReader {
         Ok(found)
     }
 
-    /// Has the disk begin to read the block that may hold a name; false if there is none.
+    /// Prefetches the data block that may hold a name into the page cache. False if there is no such block.
     pub(crate) fn fetch(&self, name: &[u8], hash: u64) -> Result<bool> {
         let is_sure = self.found_in_a_row.load(Relaxed) >= SURE_AFTER;
         if !self.has_short_top() || !is_sure && !self.may_hold(name, hash, Wait::Never)? {
@@ -240,7 +243,8 @@ impl TableReader {
         Ok(block)
     }
 
-    /// A data block is cached only when it is read twice in a row: repair and tombstone GC look up names in order.
+    /// Reads a data block. It is cached only when it is read twice in a row, as by repair and tombstone GC, which look
+    /// up names in order.
     fn data(&self, handle: BlockHandle, wait: Wait) -> Result<Block> {
         if let Some(block) = self.cache.get_block(self.id, handle.offset()) {
             return Ok(block);
@@ -272,7 +276,7 @@ impl Deref for TableReader {
 }
 
 impl Drop for TableReader {
-    /// An open handle would keep a deleted file's space.
+    /// Closes the file, since an open handle would keep a deleted file's space in use.
     fn drop(&mut self) {
         self.handles.remove_for_table(&self.handle_id);
     }

@@ -1,4 +1,5 @@
-//! A tree's manifest, the list of its files: verified before `lsm-tree` reads it, and edited where that has no way.
+//! A tree's manifest, the list of its files. It is verified here before `lsm-tree` reads it, and edited for changes
+//! that `lsm-tree` does not offer.
 //!
 //! ```text
 //! current:  | number of the manifest u64 LE | its XXH3-128 LE | 0 |
@@ -15,11 +16,11 @@ use twox_hash::XxHash3_128;
 use crate::disk::errors::damaged;
 use crate::tables::error::unusable;
 
-/// Says which manifest is in force.
+/// The file that names the manifest in force.
 pub(super) const CURRENT: &str = "current";
-/// Names the manifest that was in force before the change under way.
+/// A hard link to `current` as it was before the change under way.
 pub(super) const BEFORE: &str = "before";
-/// Becomes `current` once it is complete.
+/// The temporary name of a new `current`, until it is complete.
 const NEXT: &str = "next";
 
 /// A table as a manifest names it.
@@ -29,9 +30,9 @@ pub(super) struct ListedTable {
     pub sum: Checksum,
 }
 
-/// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have
-/// failed, one of them half written over the other, the state before them counts. Gives the number of the manifest that
-/// is in force.
+/// Verifies the manifest in force, and returns its number. `lsm-tree` trusts its manifest, and would delete the files
+/// that a damaged one omits. If two failed changes have left one manifest half written over another, this falls back to
+/// the manifest before them.
 pub(super) fn verify(dir: &Path) -> io::Result<u64> {
     match verify_named(dir, CURRENT) {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
@@ -43,7 +44,8 @@ pub(super) fn verify(dir: &Path) -> io::Result<u64> {
     }
 }
 
-/// Writes the manifest after this one, which has `new` in the place of `old`. It is not in force yet.
+/// Writes the manifest `number + 1`: a copy of the manifest `number` with `new` in place of `old`. It is not in force
+/// yet.
 pub(super) fn write_next(dir: &Path, number: u64, old: ListedTable, new: ListedTable) -> io::Result<()> {
     let entry = |ListedTable { id, sum }| [&id.to_le_bytes()[..], &[0], &sum.into_u128().to_le_bytes()].concat();
     let (mut manifest, old) = (std::fs::read(path(dir, number))?, entry(old));
@@ -73,7 +75,7 @@ fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// `name` is a file that has a manifest's number and checksum.
+/// Verifies the manifest whose number and checksum are in the file `name`, and returns the number.
 fn verify_named(dir: &Path, name: &str) -> io::Result<u64> {
     let wrong = || damaged("the list of tables does not have its sum");
     let current = std::fs::read(dir.join(name))?;

@@ -1,5 +1,4 @@
-//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps, so a merge also yields or rests
-//! here.
+//! Cancels and throttles merges. It is a compaction filter, which `lsm-tree` calls before each record that it keeps.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -11,14 +10,14 @@ use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 
 use crate::base::priority::rest_if_due;
 
-/// Clones share their state.
+/// The flags by which a running merge ends or rests. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct MergeControl {
-    /// A merge that is under way fails.
+    /// Cancels the running merge.
     pub must_stop: Arc<AtomicBool>,
     /// The store is being closed: all merges fail from now on.
     pub is_closed: Arc<AtomicBool>,
-    /// The merge that is under way is not due. It fails once the tree is behind.
+    /// The running merge is optional, so it is cancelled once `is_behind` is set.
     pub may_wait: Arc<AtomicBool>,
     /// So many runs are unmerged that commits wait.
     pub is_behind: Arc<AtomicBool>,

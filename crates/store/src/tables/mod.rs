@@ -1,6 +1,6 @@
 //! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that
-//! knows the crate `lsm-tree`. The node's metadata has its own tables, because a damaged table of records may be
-//! discarded.
+//! knows the crate `lsm-tree`. The node's metadata has its own tree, because a damaged table of records may be
+//! discarded. Long values are *separated*: they lie in value files ("blobs"), and the tables only point to them.
 
 mod blob_links;
 mod blob_pointer;

@@ -2,8 +2,8 @@
 //! up in the tables from the back. Neither waits for the other: what the helper has not found in time, the node's
 //! thread looks up itself.
 //!
-//! The helper reads only tables, and its results count only until those change. So a commit can't make one stale: the
-//! node's thread asks the memtables first, as for any load.
+//! The helper reads only tables, and its results are valid only until the tables change. A commit can't make a result
+//! stale, since the node's thread asks the memtables first, as for any load.
 
 use std::sync::{Arc, Mutex};
 
@@ -15,17 +15,17 @@ use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::tables::trees::Tables;
 
-/// Keys share these by their hashes. Each holds a record of under 4 KiB, since longer ones are separated from the
-/// tables, and the helper does not read those.
+/// The number of slots for results, to which keys are assigned by their hashes. A slot holds a record of under 4 KiB,
+/// since longer ones are separated from the tables, and the helper does not read those.
 const SLOTS: usize = 256;
 
 #[derive(Default)]
 enum Slot {
     #[default]
     Empty,
-    /// One of the threads has begun with the key that has this hash.
+    /// One of the two threads has claimed the key that has this hash.
     Taken(u64),
-    /// What the tables held after so many changes.
+    /// The helper's result. It is valid while [`Tables::changes`] still equals `changes`.
     Found {
         key: RecordKey,
         changes: u64,
@@ -46,7 +46,8 @@ impl Default for ReadAhead {
 }
 
 impl ReadAhead {
-    /// The helper's part. A look-up that would wait for the disk finds nothing, but has the disk fetch its block.
+    /// Looks the keys up, on the helper's thread. A look-up that would wait for the disk gives no result, but starts
+    /// the read of its block.
     pub(crate) fn look_up(&self, keys: &[RecordKey], tables: &Tables) {
         for key in keys.iter().rev().filter(|key| self.claim(key)) {
             let changes = tables.changes();
@@ -60,14 +61,14 @@ impl ReadAhead {
         }
     }
 
-    /// Has the disk fetch the blocks of the keys that the helper has not reached, all at once.
+    /// Prefetches the blocks of the keys that the helper has not reached, so that the disk reads them all at once.
     pub(crate) fn fetch(&self, keys: &[RecordKey], tables: &Tables) {
         for key in keys.iter().filter(|key| self.claim(key)) {
             tables.fetch(key.as_bytes());
         }
     }
 
-    /// What the tables hold of a key, if the helper has found that out. From now on the helper skips the key.
+    /// Takes the helper's result for a key, if it has a valid one. From now on the helper skips the key.
     pub(crate) fn take(&self, wanted: &RecordKey, tables: &Tables) -> Option<Option<Arc<Record>>> {
         let (slot, hash) = self.slot(wanted);
         let before = std::mem::replace(&mut *lock(slot), Slot::Taken(hash));
@@ -77,7 +78,7 @@ impl ReadAhead {
         }
     }
 
-    /// False if the other thread has begun with the key.
+    /// Claims a key for the calling thread. False if it has been claimed already.
     fn claim(&self, wanted: &RecordKey) -> bool {
         let (slot, hash) = self.slot(wanted);
         let mut slot = lock(slot);

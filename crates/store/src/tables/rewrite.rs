@@ -1,6 +1,6 @@
-//! Rewrites a damaged table without its damaged blocks. A table that was just flushed spans all partitions, so to drop
-//! it whole would make a node rebuild all of them. Each block has its own checksum, so only the names of the damaged
-//! ones need be given up.
+//! Rewrites a damaged table without its damaged blocks. A table that was just flushed spans all partitions, so dropping
+//! it whole would make a node rebuild all of them. Each block has its own checksum, so only the names in the damaged
+//! blocks are lost.
 
 use std::io;
 use std::path::Path;
@@ -33,8 +33,8 @@ struct CopiedTable {
 }
 
 impl Tables {
-    /// The names that the damaged blocks of this table may have held; its first name, if all its records can be read.
-    /// `None` if the file is no table of records, or if its blocks can't be told apart.
+    /// The range of names that the damaged blocks of this table may have held. If all its records are readable, the
+    /// range is only its first name. `None` if the file is no table of records, or if its blocks can't be told apart.
     pub(crate) fn lost_names(&self, file: &Path) -> Option<NameRange> {
         let table = self.table_at(file)?;
         let lost = self.read_intact(&table, |_| Ok(())).ok()?;
@@ -45,8 +45,8 @@ impl Tables {
         }))
     }
 
-    /// Replaces the file with a copy of its sound blocks, if it is still there. The names of `corrupt` must have been
-    /// written anew or removed, so that no older version shows in place of a lost one.
+    /// Replaces the file, if it is still there, with a copy of its intact blocks. The names in the range of `corrupt`
+    /// must already have been rewritten or removed, so that no older version shows in place of a lost one.
     pub(super) fn rewrite(&self, corrupt: &Corruption) -> io::Result<()> {
         let _no_merge = self.records.stop_merge();
         let Some(table) = self.table_at(corrupt.file.as_ref()) else {
@@ -54,7 +54,7 @@ impl Tables {
         };
         let replaced = self.records.replace_table(&table, |path, id| {
             let CopiedTable { sum, lost } = self.copy(&table, path, id)?;
-            // The replicas of other names still count as complete.
+            // Lose no name outside the reported range, since the node still counts its replicas of those as complete.
             match lost {
                 Some(lost) if lost.first < corrupt.first || lost.last > corrupt.last => {
                     Err(damaged("more than before"))
@@ -79,7 +79,7 @@ impl Tables {
         tables.find(|table| table.path.as_path() == file).cloned()
     }
 
-    /// Writes the sound entries into a new file. Gives its checksum unless it is empty, and the names that are lost.
+    /// Writes the entries of the intact blocks into a new table.
     fn copy(&self, table: &TableReader, path: &Path, id: TableId) -> io::Result<CopiedTable> {
         let mut writer = guard(|| Writer::new(path.to_owned(), id, 0))?
             .use_partitioned_index()
@@ -87,7 +87,7 @@ impl Tables {
             .use_index_block_compression(CompressionType::Lz4)
             .use_data_block_compression(CompressionType::Lz4)
             .use_data_block_size(self.records.block_bytes());
-        // The table's own list of its files of values has no checksum, so it is made anew.
+        // The table's own list of its value files has no checksum, so it is rebuilt from the entries.
         let mut links = Vec::new();
         let lost = self.read_intact(table, |entry| {
             add_link(&mut links, &entry);
@@ -100,7 +100,8 @@ impl Tables {
         Ok(CopiedTable { sum, lost })
     }
 
-    /// Gives `take` the entries of all sound blocks, in order. Returns names between which all others lie.
+    /// Passes the entries of all intact blocks to `take`, in order. Returns a range that covers the names of all
+    /// damaged blocks.
     fn read_intact(
         &self,
         table: &TableReader,

@@ -33,25 +33,25 @@ type Run = Arc<[Arc<TableReader>]>;
 /// A range of names.
 type NameBounds = (Bound<Slice>, Bound<Slice>);
 
-/// In which tables names are looked for.
+/// Which tables are searched for the names of a range.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Among {
     All,
-    /// Those that reach beyond the range.
+    /// Only the tables that reach beyond the range.
     Wider,
 }
 
 pub(super) struct TreeSnapshot {
     pub tree: AnyTree,
-    /// The version of the tree that has these files.
+    /// The id of the `lsm-tree` version from which this snapshot was taken.
     pub version_id: u64,
-    /// The newest first.
+    /// The runs of all levels, the newest first.
     pub runs: Vec<Run>,
-    /// How many of them no merge has taken yet.
+    /// The number of runs in level 0, which no merge has taken yet.
     pub unmerged: usize,
     /// Filters and indexes that stay in memory, in bytes.
     pub pinned_bytes: u64,
-    /// The part of that which could be left to the block cache.
+    /// The part of `pinned_bytes` that could be left to the block cache.
     pub kept_filter_bytes: u64,
     /// The files of separated values. They are held like the tables, so that replaced ones can be linked in the trash.
     pub blob_files: Vec<BlobFile>,
@@ -59,8 +59,9 @@ pub(super) struct TreeSnapshot {
 }
 
 impl TreeSnapshot {
-    /// The tables that were in `before` keep their readers, unless the tree was reopened. Filters stay in memory up to
-    /// `filter_bytes_max`: first those of the upper levels, where a byte of filter is asked most often.
+    /// Takes a snapshot. The tables that were in `before` keep their readers, unless the tree was reopened. Filters
+    /// stay in memory up to `filter_bytes_max`: first those of the upper levels, where a byte of filter is queried most
+    /// often.
     pub(crate) fn new(
         tree: AnyTree,
         before: Option<&Self>,
@@ -99,7 +100,7 @@ impl TreeSnapshot {
         self.runs.iter().flat_map(|run| run.iter()).map(|reader| &***reader)
     }
 
-    /// The place of a table's run; `None` if the table is gone.
+    /// The index of the run that holds a table; `None` if the table is gone.
     pub(crate) fn run_of(&self, table: &Table) -> Option<usize> {
         let first = table.metadata.key_range.min();
         self.runs.iter().position(|run| {
@@ -108,13 +109,13 @@ impl TreeSnapshot {
         })
     }
 
-    /// What is stored under a name: a copy of its exact size.
+    /// A name's value, copied into a buffer of its exact size.
     pub(crate) fn get(&self, name: &[u8], wait: Wait) -> lsm_tree::Result<Option<Bytes>> {
         let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
         let stored = match blob_pointer::pointer_of(&found) {
-            // A separated value, which only the tree can find.
+            // The value is separated, and only `lsm-tree` can read it.
             Some(pointer) => {
                 wait.allow_unknown()?;
                 let stored = self.tree.get(name, NEWEST);
@@ -125,7 +126,7 @@ impl TreeSnapshot {
         Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
     }
 
-    /// The newest entry of a name, in the runs from this one on.
+    /// The newest entry of a name, in the runs from `first_run` on.
     pub(crate) fn find(&self, first_run: usize, name: &[u8], wait: Wait) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = Builder::get_hash(name);
         for table in self.spanning(first_run, name) {
@@ -137,7 +138,7 @@ impl TreeSnapshot {
         Ok(None)
     }
 
-    /// Has the disk begin to read the block that probably holds a name.
+    /// Prefetches the block that probably holds a name into the page cache.
     pub(crate) fn fetch(&self, name: &[u8]) -> lsm_tree::Result<()> {
         let hash = Builder::get_hash(name);
         for table in self.spanning(0, name) {
@@ -148,7 +149,7 @@ impl TreeSnapshot {
         Ok(())
     }
 
-    /// The tables in whose range a name lies, in the runs from this one on.
+    /// The tables in whose range a name lies, in the runs from `first_run` on.
     fn spanning<'a>(&'a self, first_run: usize, name: &'a [u8]) -> impl Iterator<Item = &'a Arc<TableReader>> {
         self.runs[first_run..].iter().filter_map(move |run| {
             let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
@@ -156,8 +157,8 @@ impl TreeSnapshot {
         })
     }
 
-    /// The newest entry of each wanted name from `from` up to `end`, tombstones included. The tree's own scans pass any
-    /// number of tombstones in one step, so nobody could bound them.
+    /// The newest entry of each wanted name from `from` up to `end`, tombstones included. A scan of `lsm-tree` would
+    /// skip any number of tombstones in one step, so its work could not be bounded.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
@@ -173,8 +174,8 @@ impl TreeSnapshot {
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
         let (runs, mut separated) = if !self.blob_files.is_empty() {
-            // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the
-            // same tables. It waits for the lock of `lsm-tree`.
+            // Only a scan of `lsm-tree` can read a separated value as of a snapshot. Such a scan follows behind ours,
+            // and both must see the same tables. Creating it waits for the lock of `lsm-tree`.
             loop {
                 let version = self.tree.current_version();
                 let separated = direction.over(self.tree.range(range.clone(), NEWEST, None));
@@ -233,13 +234,13 @@ impl TreeSnapshot {
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
         let items = self.tables().filter(is_among).map(|table| {
             let items = read(table, range.min().clone()..=range.max().clone(), &self.errors);
-            // A damaged index fails again and again, and the table would never end.
+            // Limit the errors, since a damaged index fails again and again, and the iterator would never end.
             let mut errors = 0..table.metadata.data_block_count;
             let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
             let names = guarded(items).map_ok(|item| Bytes::copy_from_slice(&item.key.user_key));
             names.filter(|name| !name.as_ref().is_err_and(is_lost))
         });
-        // An error comes first, so nothing is written behind a hole.
+        // Errors sort first, so that the caller stops before it writes anything beyond a hole.
         items.kmerge_by(|a, b| a.as_ref().ok() < b.as_ref().ok())
     }
 }
@@ -258,7 +259,7 @@ where
     )
 }
 
-/// Takes a scan of the tree up to a name, and gives its value.
+/// Advances a scan of `lsm-tree` to `name`, and returns that name's value.
 fn follow(scan: impl Iterator<Item = impl Guard>, name: &Slice) -> lsm_tree::Result<Slice> {
     for entry in scan {
         if let (_, Some(stored)) = entry.into_inner_if(|other| other == name)? {

@@ -15,26 +15,27 @@ use crate::tables::tree::{Reclaimed, Tree};
 use crate::tables::trees::Tables;
 use crate::tables::writes::merge_by;
 
-/// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
+/// A bound on the tables below level 0 that one merge reads: one table, and the ten or so of the next level that
+/// overlap it.
 const MERGED_TABLES_MAX: u64 = 16;
 /// The most that a record takes in a table beyond its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;
 /// A merge holds a value and a buffer for each file whose values it moves. Together they take about this much memory at
 /// most.
 const MOVING_BYTES_MAX: u64 = 16 << 20;
-/// The buffer, and more: each file takes a handle too, and this keeps them at 128.
+/// What each such file is charged beside its value. It exceeds the buffer's size, which limits the open files to 128.
 const MOVING_FILE_BYTES: u64 = 128 << 10;
 
 impl Tables {
-    /// What is free on their file system, if it says.
+    /// The free space of the tables' file system; `None` if that can't be determined.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         let stat = rustix::fs::statvfs(&self.records.dir).ok()?;
         Some(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
-    /// What the next merge must be able to write, before it removes what it has read: all tables that were never merged
-    /// and, of the others, all or about a dozen. Separated values don't count: they can stay where they are. So garbage
-    /// never raises it.
+    /// The space that the next merge may fill before it deletes its input: all of level 0 and, of the other tables, all
+    /// or about a dozen. Separated values don't count, since they can stay where they are. So garbage never raises this
+    /// reserve.
     pub(crate) fn merge_bytes_max(&self) -> u64 {
         let of_one = |tree: &Tree| {
             let version = tree.read().tree.current_version();
@@ -44,9 +45,9 @@ impl Tables {
         of_one(&self.records) + of_one(&self.facts)
     }
 
-    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They
-    /// get half of the space that tables don't need, because clients write meanwhile. Gives the space that is left for
-    /// tables.
+    /// Limits how many values merges move out of value files with garbage, to what fits on the disk and in memory.
+    /// Values get only half of the space that tables don't need, because clients write meanwhile. Returns the space
+    /// that is left for tables.
     pub(crate) fn fit_into(&self, space: u64) -> u64 {
         let for_values = space.saturating_sub(self.merge_bytes_max()) / 2;
         for tree in [&self.records, &self.facts] {
@@ -60,7 +61,7 @@ impl Tables {
                 .filter(|file| version.gc_stats().contains_key(&file.id()));
             let held = stale
                 .map(|file| MOVING_FILE_BYTES + file.path().metadata().map_or(0, |of| of.len()) / file.len().max(1));
-            // One file at a time is always held, however long its values are.
+            // Memory alone never keeps a merge from moving one file, however long its values are.
             let parts = parts.max((held.sum::<u64>() as f64 / MOVING_BYTES_MAX as f64).min(files as f64 / 2.0));
             // With more parts than files nothing is moved.
             tree.move_values_in(parts.min(files as f64 + 1.0));
@@ -68,7 +69,7 @@ impl Tables {
         space - for_values
     }
 
-    /// Merges what is not due, to get rid of garbage. False if nothing has changed since the last time.
+    /// Runs merges that are not due, to free space. False if nothing has changed since the last call.
     pub(crate) fn reclaim(&self, space: u64) -> io::Result<bool> {
         let space = self.fit_into(space);
         let facts = reclaim(&self.facts, space);
@@ -79,7 +80,7 @@ impl Tables {
     }
 }
 
-/// Merges all tables into the last level, where removed names go too.
+/// Merges all tables into the last level, which also drops tombstones, if the result fits into `space`.
 fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
     let all_fit = index_of(&tree.read().tree).disk_space() <= space;
     let stale_blob_bytes = tree.read().tree.stale_blob_bytes();
@@ -91,7 +92,7 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
     if lock(&tree.reclaimed).is_some_and(is_done) {
         return Ok(false);
     }
-    // Before the merge, so that a flush beside it is not forgotten.
+    // Set this before the merge: a concurrent flush resets it, and that must not be overwritten.
     *lock(&tree.reclaimed) = Some(Reclaimed {
         stale_blob_bytes,
         move_parts,
@@ -103,7 +104,7 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
             return tree.major_compact(table_bytes, NEWEST);
         }
-        // That level is empty but in huge stores. Any merge removes the files that are all garbage.
+        // Level 1 is empty except in huge stores, but any merge deletes the value files that hold only garbage.
         tree.compact(Arc::new(PullDown(1, 1)), NEWEST)
     });
     if !matches!(merged, Ok(true)) {
@@ -112,7 +113,8 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
     merged
 }
 
-/// True if the records that a merge would keep fit, even uncompressed. That reads them, so the brake stops it too.
+/// True if the records that a merge would keep fit into `space`, even uncompressed. It reads them all, so it can be
+/// cancelled like a merge, and then returns false.
 pub(super) fn rest_fits(tree: &AnyTree, space: u64, control: &MergeControl) -> lsm_tree::Result<bool> {
     let mut bytes = 0;
     for item in index_of(tree).iter(NEWEST, None) {
@@ -125,7 +127,7 @@ pub(super) fn rest_fits(tree: &AnyTree, space: u64, control: &MergeControl) -> l
     Ok(true)
 }
 
-/// The tables alone: they show where a separated value is, not the value.
+/// The tree without its value files. Its reads return the pointer to a separated value, not the value.
 pub(super) fn index_of(tree: &AnyTree) -> &lsm_tree::Tree {
     let (AnyTree::Standard(index) | AnyTree::Blob(BlobTree { index, .. })) = tree;
     index

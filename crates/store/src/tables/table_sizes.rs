@@ -10,7 +10,7 @@ const TABLE_FACTOR_MAX: u64 = 16;
 #[derive(Clone, Copy)]
 pub(super) struct TableSizes {
     pub least_bytes: u64,
-    /// Their size doubles when a tree would have more.
+    /// The size of tables doubles whenever a tree would have more tables than this.
     pub count_max: u64,
 }
 
@@ -24,8 +24,8 @@ impl Default for TableSizes {
 }
 
 impl TableSizes {
-    /// A merge reads at most 50 tables of the size that it writes. So in a tree that has shrunk, the size stays at a
-    /// quarter of the largest table until that is gone.
+    /// The size of new tables. A merge reads at most 50 tables of the size that it writes. So in a tree that has
+    /// shrunk, the size stays at a quarter of the largest table until that is gone.
     pub(super) fn of(self, tree_bytes: u64, largest_bytes: u64) -> u64 {
         let for_count = tree_bytes
             .div_ceil(self.count_max * self.least_bytes)

@@ -13,7 +13,7 @@ use crate::tables::runs::TreeSnapshot;
 
 const TRASH: &str = "trash";
 
-/// Links the large files that `before` has and `now` lacks. `dir` is that of their tree.
+/// Puts the large files that `before` has and `now` lacks into the trash. `dir` is their tree's directory.
 pub(super) fn add_replaced(dir: &Path, before: &TreeSnapshot, now: &TreeSnapshot) {
     if before.version_id == now.version_id {
         return;
@@ -29,7 +29,8 @@ pub(super) fn add_replaced(dir: &Path, before: &TreeSnapshot, now: &TreeSnapshot
     }
 }
 
-/// Deletes the files whose originals are gone: in pieces while `is_gradual` holds. What fails is left to the next call.
+/// Deletes the files in the trash whose originals are gone, piece by piece while `is_gradual` holds. A file that can't
+/// be deleted is left to the next call.
 pub(super) fn empty(dir: &Path, is_gradual: impl Fn() -> bool) -> io::Result<()> {
     let mut emptied = Ok(());
     for link in unread(dir) {
@@ -45,7 +46,7 @@ pub(super) fn bytes(dir: &Path) -> u64 {
     unread(dir).filter_map(|link| Some(link.metadata().ok()?.len())).sum()
 }
 
-/// Deletes what an earlier process has left, before new files get the same numbers.
+/// Deletes the trash of an earlier process, before new files reuse its numbers.
 pub(super) fn remove(dir: &Path) {
     let _ = std::fs::remove_dir_all(dir.join(TRASH));
 }
@@ -59,14 +60,14 @@ fn unread(dir: &Path) -> impl Iterator<Item = PathBuf> {
     linked.filter_map(|(original, link)| (!original.try_exists().ok()?).then_some(link))
 }
 
-/// Of the files in each of [`FOLDERS`].
+/// The numbers of a snapshot's files, for each of [`FOLDERS`].
 fn numbers_of(current: &TreeSnapshot) -> [BTreeSet<u64>; 2] {
     let tables = current.tables().map(|table| table.id());
     let blobs = current.blob_files.iter().map(|blobs| blobs.id());
     [tables.collect(), blobs.collect()]
 }
 
-/// Where a file lies, and where its link does.
+/// The path of a file, and that of its link in the trash.
 pub(super) fn paths(dir: &Path, folder: &str, number: u64) -> (PathBuf, PathBuf) {
     let file = Path::new(folder).join(number.to_string());
     (dir.join(&file), dir.join(TRASH).join(file))

@@ -34,7 +34,7 @@ use crate::tables::runs::TreeSnapshot;
 use crate::tables::table_sizes::TableSizes;
 use crate::tables::trash;
 
-/// Values from here on are kept outside the tables, so that compactions don't copy them.
+/// Values of at least this size are kept outside the tables, so that compactions don't copy them.
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
 /// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
 pub(crate) const RUNS_MAX: usize = 26;
@@ -46,13 +46,13 @@ pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 /// What is known of a tree's garbage.
 #[derive(Default)]
 pub(super) struct GarbageEstimate {
-    /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
+    /// How many bytes each table replaces in older ones. The estimate is kept until the table itself is merged.
     pub replaced: BTreeMap<TableId, u64>,
-    /// Garbage in files of values that has too little of each file to be removed.
+    /// Garbage in value files that merges have left, because it is too small a part of each file.
     pub values_left: u64,
 }
 
-/// How a tree was when its garbage was last reclaimed.
+/// The state of a tree when its space was last reclaimed, by which a repetition without effect is avoided.
 #[derive(Clone, Copy)]
 pub(super) struct Reclaimed {
     /// The garbage in value files. One merge finds such garbage, and only the next one removes it.
@@ -65,28 +65,28 @@ pub(super) struct Reclaimed {
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
-    /// Is given `parts` and `block_bytes`.
+    /// Opens the tree of `lsm-tree`, given `move_parts` and `block_bytes`.
     open: Box<dyn Fn(u64, u32) -> io::Result<AnyTree> + Send + Sync>,
-    /// Each flush takes a number: of two states of a name, the one with the higher number counts.
+    /// Each flush takes a sequence number from here. Of two versions of a name, the one with the higher number wins.
     pub numbers: SequenceNumberCounter,
     pub control: MergeControl,
     current: RwLock<Arc<TreeSnapshot>>,
-    /// Counted up after `current` is replaced.
+    /// Incremented after each replacement of `current`.
     pub changes: AtomicU64,
-    /// Each scan holds a clone.
+    /// Each scan holds a clone of this `Arc`, so its reference count tells whether scans are running.
     pub scans: Mutex<Arc<()>>,
-    /// Some scans may have begun before the tree was opened anew, and so may read files that it has deleted.
+    /// Some scans may have begun before the tree was reopened, and so may be reading files that it has deleted.
     has_earlier_scans: AtomicBool,
     /// The last try to empty the trash has failed.
     pub is_trash_stuck: AtomicBool,
     /// Held while `current` is replaced.
     publishing: Mutex<()>,
-    /// Held by whoever merges, or must not meet a merge.
+    /// Held during a merge, and by work that must not run beside one.
     pub merging: Mutex<()>,
-    /// Held by whoever writes tables. Whoever opens the tree anew is alone.
+    /// Held shared while tables are written, and exclusively while the tree is reopened.
     writing: RwLock<()>,
     must_reopen: AtomicBool,
-    /// The highest number of a file with separated values that was ever there when the tree was opened anew.
+    /// The highest number of a value file that any reopening of the tree has seen.
     last_blobs: AtomicU64,
     /// Of the value files that are worth rewriting, a merge takes one in this many.
     pub move_parts: AtomicU64,
@@ -95,7 +95,7 @@ pub(super) struct Tree {
     pub table_sizes: TableSizes,
     /// How much of the filters of merged tables may stay in memory, from the next change on.
     pub filter_bytes_max: AtomicU64,
-    /// `None` after a flush.
+    /// The tree's state when its space was last reclaimed; `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub estimate: Mutex<GarbageEstimate>,
     pub links: Mutex<BlobLinks>,
@@ -153,12 +153,12 @@ impl Tree {
         })
     }
 
-    /// Its tables as they are now.
+    /// A snapshot of the current tables.
     pub(crate) fn read(&self) -> Arc<TreeSnapshot> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Values are moved in at least this many parts from now on. That reopens the tree, so small changes are ignored.
+    /// Sets `move_parts` to at least `parts`. That reopens the tree, so a small decrease is ignored.
     pub(crate) fn move_values_in(&self, parts: f64) {
         let (before, now) = (self.move_parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
@@ -185,9 +185,9 @@ impl Tree {
         }
     }
 
-    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and
-    /// when it merges. So the thread that merges calls this, and waits for them. It must hold no lock, since a scan may
-    /// wait behind a discard.
+    /// Changes the configuration, which needs a reopening. The reopened tree knows nothing of earlier scans, and would
+    /// delete their files, both when it opens and when it merges. So only the merger calls this, and it waits for those
+    /// scans. It must hold no lock, since a scan may wait behind a discard.
     fn reconfigure(&self, change: impl FnOnce()) {
         let begun_scans = || std::mem::take(&mut *lock(&self.scans));
         drop_last(begun_scans());
@@ -199,7 +199,7 @@ impl Tree {
     }
 
     fn changed(&self, tree: AnyTree) {
-        // A flush and a merge may end together. The older list of tables must not replace the newer one.
+        // A flush and a merge may end together. The older snapshot must not replace the newer one.
         let alone = lock(&self.publishing);
         let now = TreeSnapshot::new(
             tree,
@@ -214,11 +214,12 @@ impl Tree {
         self.changes.fetch_add(1, Release);
         trash::add_replaced(&self.dir, &before, &self.read());
         drop(alone);
-        // The last owner of the old list deletes the replaced files. That may take long, so it must not be a reader.
+        // The last owner of the old snapshot deletes the replaced files. That may take long, so wait until it is this
+        // thread and not a reader.
         drop_last(before);
     }
 
-    /// Frees the space of replaced files that nobody reads any more: gradually, while merges may rest and nobody waits.
+    /// Frees the space of replaced files that nobody reads any more. It does so gradually while merges may rest.
     pub(crate) fn empty_trash(&self) {
         let _no_reopening = self.writing.read().unwrap_or_else(PoisonError::into_inner);
         if Arc::strong_count(&lock(&self.scans)) == 1 {
@@ -233,7 +234,8 @@ impl Tree {
         }
     }
 
-    /// Writes tables.
+    /// Runs `work`, which changes the tables, and publishes a new snapshot. If an earlier change has failed, the tree
+    /// is reopened first.
     pub(crate) fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
         let _writing = loop {
             let writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
@@ -245,8 +247,8 @@ impl Tree {
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
                     Err(error) if is_out_of_resources(&error) => return Err(error),
-                    // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the
-                    // manifest.
+                    // A damaged table may keep the tree from opening. The tree in memory is then used, if it matches
+                    // the manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
                 }
@@ -269,9 +271,9 @@ impl Tree {
         done
     }
 
-    /// Puts a new table in the place of `old`, and deletes that. `write` makes it, given its path and number; it must
-    /// have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and the tree
-    /// reopened. A scan that is under way may fail.
+    /// Puts a new table in the place of `old`, and deletes `old`. `write` creates the new table, given its path and
+    /// number; it must have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and
+    /// the tree reopened. A running scan may fail.
     pub(crate) fn replace_table(
         &self,
         old: &Table,
@@ -290,8 +292,8 @@ impl Tree {
         };
         manifest::write_next(&self.dir, number, old, ListedTable { id, sum })?;
         if let Err(error) = manifest::switch_to(&self.dir, number + 1).and_then(|()| self.reopen()) {
-            // A tree that does not open can go on only with the manifest that it knows. `lsm-tree` deletes that one
-            // before it deletes the old table, and then this fails.
+            // If the tree does not reopen, the one in memory can continue only with its own manifest, so switch back.
+            // If `lsm-tree` has already deleted the old table, it has deleted that manifest first, and this fails.
             let _ = manifest::switch_to(&self.dir, number);
             return Err(error);
         }
@@ -314,14 +316,14 @@ impl Tree {
         let version = tree.current_version();
         let known = version.blob_files.list_ids().max();
         for _ in known.map_or(0, |known| known + 1)..=last_blobs {
-            // Takes a number for a file that it then does not need.
+            // An empty flush uses up the next number for a value file, and writes nothing.
             guard(|| tree.flush_to_tables(std::iter::empty()))?;
         }
         self.changed(tree);
         Ok(())
     }
 
-    /// A small file that is always there.
+    /// A small file that always exists. Reading it shows whether the disk works at all.
     pub(crate) fn control_file(&self) -> PathBuf {
         self.dir.join(CURRENT)
     }
@@ -337,16 +339,16 @@ impl Tree {
     }
 }
 
-/// Waits until nobody else holds it.
+/// Waits until no other thread holds the `Arc`, and drops it.
 fn drop_last<T>(held: Arc<T>) {
     while Arc::strong_count(&held) > 1 {
         std::thread::sleep(Duration::from_micros(100));
     }
 }
 
-/// When tables are dropped, the manifest goes on counting the garbage of their files of values. A tree that is opened
-/// anew gives these numbers to new files, which would seem dead and be deleted. So the counts go before any file is
-/// written.
+/// When tables are dropped, the manifest keeps counting the garbage of their deleted value files. A reopened tree gives
+/// those numbers to new files, which would seem to be all garbage and be deleted. So the counts are removed before any
+/// file is written.
 fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
     let version = tree.current_version();
     let mut gone = version.gc_stats().clone();
@@ -354,7 +356,7 @@ fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
     if gone.is_empty() {
         return Ok(());
     }
-    // Whenever `lsm-tree` is told of garbage, it forgets that of files which it does not have.
+    // Whenever `lsm-tree` is told of garbage, it drops the counts of the files that it no longer has.
     tree.register_tables(&[], None, Some(gone), &[], NEWEST)
 }
 
@@ -375,10 +377,12 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files_max))))
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
         .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-        // In pieces, of which only a list stays in memory. A whole index of long names takes half as much as they do.
+        // Indexes are partitioned, and only their tops stay in memory. A whole index of long names would take half as
+        // much memory as the names.
         .index_block_partitioning_policy(PartitioningPolicy::all(true))
         .index_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-        // The filters of unmerged tables stay in memory. The others must fit into the cache of blocks.
+        // The filters of level 0 stay in memory whole. The others are partitioned, so that they fit into the block
+        // cache.
         .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
         .filter_policy(FilterPolicy::new([first, others]))
         .with_kv_separation(Some(separation))

@@ -22,17 +22,17 @@ use crate::tables::writes::{Item, flush, merge, without_needless_tombstones};
 /// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and
 /// readers.
 pub const OPEN_FILES_MAX: usize = 512;
-/// Merges may fail, or wait for a damaged file to be discarded. Commits then go on, up to this many runs.
+/// While merges fail, or wait for a damaged file to be discarded, commits continue up to this many unmerged runs.
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
 /// Indexes may take this much memory in the smallest store before blocks grow.
 const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
 /// How many times blocks may grow fourfold: to 256 KiB.
 const INDEX_STEPS_MAX: u64 = 3;
 
-/// The same as a scan finds it; `None` is a tombstone. It keeps its whole block in memory.
+/// A name and its value, as a scan finds them; `None` is a tombstone. An entry keeps its whole block in memory.
 pub(crate) type Entry = Result<(Slice, Option<Slice>), StoreError>;
 
-/// Each has tables of its own.
+/// The two trees of a store.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TreeKind {
     Records,
@@ -54,15 +54,15 @@ impl TreeKind {
 pub(crate) struct Tables {
     pub(super) records: Tree,
     pub(super) facts: Tree,
-    /// A file is damaged that merges need: there are none until it is given up.
+    /// A file that merges need is damaged. Records are not merged until it is discarded.
     pub(super) is_damaged: AtomicBool,
     /// The last merge of records failed.
     merges_fail: AtomicBool,
     /// The growth of the indexes at which [`Self::fit_indexes`] makes blocks longer.
     index_step_bytes: u64,
-    /// One flush runs at a time, so later data get higher numbers.
+    /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
     pub(super) flushing: Mutex<()>,
-    /// Damage that a merge has met. The next part of a scrub reports it.
+    /// Damage that a merge, a probe or a discard has found. The next part of a scrub reports it.
     pub corrupt: Mutex<Vec<Corruption>>,
     pub read_errors: Arc<ReadErrors>,
 }
@@ -111,7 +111,7 @@ impl Tables {
         }
     }
 
-    /// What their filters and indexes take in memory beside the cache of blocks.
+    /// The memory that the tables' filters and indexes take outside the block cache.
     pub(crate) fn pinned_bytes(&self) -> u64 {
         self.records.read().pinned_bytes + self.facts.read().pinned_bytes
     }
@@ -121,30 +121,31 @@ impl Tables {
         block_cache_bytes / 2 * 3
     }
 
-    /// Changes how much of the filters stays in memory. [`Self::fit_indexes`] gives up what is too much.
+    /// Limits the memory for resident filters. The next [`Self::fit_indexes`] releases any excess.
     pub(crate) fn keep_filters_within(&self, bytes: u64) {
         self.records.filter_bytes_max.store(bytes, Relaxed);
     }
 
-    /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all
-    /// names. So with each step that indexes grow by, blocks become four times as long. That makes reads slower. One
-    /// thread calls it: the one that merges.
+    /// Limits the memory of indexes and filters. An index has a name for each block, and its top stays in memory: with
+    /// names of 2 KiB, that is a quarter of all names. So each time the indexes grow by a step, blocks become four
+    /// times as long, which makes reads slower. Only the merger calls this.
     pub(crate) fn fit_indexes(&self) {
         let bytes = self.records.read().tree.pinned_block_index_size() as u64;
         let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
         self.records.grow_blocks_to(BLOCK_BYTES << (2 * steps));
         if self.records.read().kept_filter_bytes > self.records.filter_bytes_max.load(Relaxed) {
-            // If it fails, the merge that follows says why.
+            // An empty change takes a new snapshot, with fewer resident filters. If it fails, the merge that follows
+            // reports why.
             let _ = self.records.write(|_| Ok(()));
         }
     }
 
-    /// What is stored under a name: a copy of its exact size.
+    /// A name's value, copied into a buffer of its exact size.
     pub(crate) fn get(&self, name: &[u8], wait: Wait) -> Result<Option<Bytes>, StoreError> {
         guard(|| self.tree_of(name).read().get(name, wait)).map_err(to_store_error)
     }
 
-    /// Has the disk begin to read the block of a name. Errors are left to the read that follows.
+    /// Prefetches the block of a name into the page cache. Errors are left to the read that follows.
     pub(crate) fn fetch(&self, name: &[u8]) {
         let _ = guard(|| self.tree_of(name).read().fetch(name));
     }
@@ -154,8 +155,8 @@ impl Tables {
         self.records.changes.load(Acquire)
     }
 
-    /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads
-    /// nothing before it is asked, and leaves out the names that are not wanted, which it asks in order.
+    /// A snapshot of the records or the facts from `from` up to `end`, tombstones included. The iterator reads lazily.
+    /// It leaves out the names that `is_wanted` rejects, which is called in the order of the scan.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
@@ -174,11 +175,11 @@ impl Tables {
         })
     }
 
-    /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records,
-    /// or facts. Durable when it returns. A later flush wins over an earlier one.
+    /// Writes sorted, distinct names with their new values; `None` removes a name. They must be all records or all
+    /// facts. They are durable when this returns, and a later flush wins over an earlier one.
     ///
     /// # Errors
-    /// Nothing, some or all of it was written. The caller still has it, and must retry before it writes anything else.
+    /// None, some or all of the items were written. The caller must write them again before it writes anything else.
     pub(crate) fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
         let _alone = lock(&self.flushing);
         let mut items = items.peekable();
@@ -192,7 +193,8 @@ impl Tables {
         Ok(())
     }
 
-    /// Frees the space of replaced files whose last reader has outlasted their merge. The thread that merges calls it.
+    /// Empties the trash of both trees. Each merge does that for its own tree, but a reader may outlast the merge. Only
+    /// the merger calls this.
     pub(crate) fn empty_trash(&self) {
         for tree in [&self.records, &self.facts] {
             let _alone = lock(&tree.merging);
@@ -200,14 +202,15 @@ impl Tables {
         }
     }
 
-    /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
+    /// Runs a merge if one is due. False if there was nothing to do, or if the merge was cancelled. Only the merger
+    /// calls this.
     pub(crate) fn merge(&self) -> io::Result<bool> {
-        // First: there may be records to merge without end.
+        // Facts come first, since merges of records may be due without end.
         let facts = merge(&self.facts, self.facts.leveled());
         if !self.is_damaged.load(Relaxed) {
             let records = merge(&self.records, self.records.leveled());
             self.merges_fail.store(records.is_err(), Relaxed);
-            // What is wrong with facts holds up no record.
+            // A failed merge of facts must not hold up those of records.
             if records? {
                 return Ok(true);
             }
@@ -215,13 +218,13 @@ impl Tables {
         facts
     }
 
-    /// True if commits are to wait for merges: each read may look into every table that none has taken yet.
+    /// True if commits must wait for merges, since each read may have to search every unmerged run.
     pub(crate) fn is_behind(&self) -> bool {
         let are_merged = !self.is_damaged.load(Relaxed) && !self.merges_fail.load(Relaxed);
         are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
-    /// Flushes and merges that are in no hurry may rest from now on, or may not.
+    /// Sets whether flushes and merges that are not urgent may rest.
     pub(crate) fn allow_rests(&self, are_allowed: bool) {
         self.records.control.are_rests_allowed.store(are_allowed, Relaxed);
     }
@@ -230,7 +233,7 @@ impl Tables {
         self.records.control.are_rests_allowed.load(Relaxed)
     }
 
-    /// True if there is no space for more tables before some are merged.
+    /// True if so many runs are unmerged that writes must be refused until some are merged.
     pub(crate) fn are_full(&self) -> bool {
         self.records.read().unmerged >= UNMERGED_RUNS_MAX
     }

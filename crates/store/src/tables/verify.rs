@@ -27,7 +27,8 @@ pub(crate) struct FileVerifier {
 }
 
 impl FileVerifier {
-    /// The tables that depend on the first damaged file. `must_stop` is asked before each read.
+    /// Verifies files until it finds a damaged one, and returns the ranges that may be lost with it. `must_stop` is
+    /// called before each read.
     pub(crate) fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
         for (number, file) in tables.files() {
             while !must_stop() {
@@ -41,7 +42,7 @@ impl FileVerifier {
         Vec::new()
     }
 
-    /// Reads the next bytes of a file; `None` if it has ended and its checksum is right.
+    /// Reads the next piece of a file, and returns its length. `None` if the file has ended and its checksum is right.
     pub(crate) fn read_on(&mut self, tables: &Tables, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
         let read = self.read_piece(number, file);
         read.map_err(|error| tables.read_errors.note(&file.path, error))
@@ -70,8 +71,8 @@ impl FileVerifier {
     }
 }
 
-/// The names that a damaged file may have held: those of its damaged blocks, or else of all tables that depend on it.
-/// None if a merge has replaced it meanwhile.
+/// The ranges that a damaged file may have held: that of its damaged blocks, or else those of all tables that depend on
+/// it. Empty if a merge has replaced the file meanwhile.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if !tables.files().contains_key(&number) {
         return Vec::new();

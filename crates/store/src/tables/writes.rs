@@ -17,11 +17,11 @@ use crate::tables::tree::Tree;
 
 /// A manifest counts the runs of a level in one byte.
 const MANIFEST_RUNS_MAX: usize = 255;
-/// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these
-/// than of others.
+/// A look-up that finds that a tombstone is needed has read a block in vain. Once such look-ups outnumber the others by
+/// this many, a flush looks up only one removed name in this many.
 const WASTED_LOOK_UPS_MAX: usize = 64;
 
-/// A name and what is stored under it.
+/// A name and its value, to be flushed; `None` removes the name.
 pub(super) type Item = io::Result<(Bytes, Option<Bytes>)>;
 
 pub(super) fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> io::Result<bool> {
@@ -46,9 +46,9 @@ pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::
     }
 }
 
-/// A name that was written and removed within one segment needs no tombstone, and queues and short expiries remove
-/// little else. Filters tell quickly that no table holds a name. Where tables do hold the names, only a few are looked
-/// up.
+/// Drops the tombstones of names that no table holds. A name that was written and removed within one segment needs
+/// none, and queues and short expiries remove little else. Bloom filters make the check cheap. If the tables turn out
+/// to hold most names, only a sample is looked up.
 pub(super) fn without_needless_tombstones(
     tree: &Tree,
     items: impl Iterator<Item = Item>,

@@ -1,10 +1,10 @@
 //! The write-ahead log's format. All integers are little-endian.
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
-//! segment: | a mark | batches | rubbish or zeros |
+//! segment: | a mark | batches | stale bytes or zeros |
 //! batch:   | CRC32C u32 of the rest | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to 8n bytes |
 //! mark:    a batch without items
-//! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
+//! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored value |
 //! ```
 
 use bytes::{Buf, BufMut};
@@ -15,16 +15,16 @@ use torc_core::model::storage::StoreReply;
 /// It also says how far the log was durable before the batch was written: nothing below that can be torn.
 pub(crate) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
-/// Batches begin at multiples of it.
+/// Batches begin at multiples of this offset.
 pub(super) const ALIGNMENT: usize = 8;
-/// A buffer that is used again gives back what one huge commit has added to it.
+/// A reused buffer shrinks to this size, so that one huge commit does not keep its memory in use.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for
 /// batches in them. Without the salt nobody can forge a batch's position or checksum.
 pub(crate) type Salt = u64;
 
-/// A place in the log: the segment's number and an offset in its file.
+/// A position in the log: a segment's number and an offset in its file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Position(u64);
 
@@ -51,11 +51,11 @@ impl Position {
     }
 }
 
-/// Where the stored form of a name is.
+/// Where a name's value lies in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Extent {
     pub at: Position,
-    /// 0: the name was removed.
+    /// The value's length; 0 if the name was removed.
     pub bytes: u32,
 }
 
@@ -73,19 +73,19 @@ fn kind_of(stored_bytes: u32) -> u8 {
 /// Commits that are written and synced together.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// Its position in the log.
+    /// The batch's position in the log.
     pub at: Position,
     pub bytes: Vec<u8>,
     /// The tokens to answer, each with its reply on success.
     pub answers: Vec<(Token, StoreReply)>,
-    /// One of the commits asks for it.
+    /// One of the commits must be synced before it is answered.
     pub must_sync: bool,
     /// The next batch goes into the next segment.
     pub ends_segment: bool,
 }
 
 impl Batch {
-    /// An empty batch in the buffers of this one.
+    /// Starts an empty batch that reuses this one's buffers.
     pub(super) fn begin(mut self, at: Position) -> Self {
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
@@ -95,7 +95,7 @@ impl Batch {
         self
     }
 
-    /// Adds a name and what is stored under it, and says where that is.
+    /// Adds a name with the value that `encode` appends, and returns where that value lies.
     pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Extent {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
@@ -110,7 +110,7 @@ impl Batch {
         Extent { at, bytes }
     }
 
-    /// Adds that nothing is stored under a name any more.
+    /// Adds the removal of a name.
     pub(crate) fn remove(&mut self, name: &[u8]) -> Extent {
         self.store(name, |_| ())
     }
@@ -168,7 +168,7 @@ pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt)
     })
 }
 
-/// Visits the items that end at `end`. `None` if one is malformed.
+/// Calls `show` with each item of a batch. `end` is the batch's end in the log. `None` if an item is malformed.
 pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Extent)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;

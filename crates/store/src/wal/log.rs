@@ -18,7 +18,7 @@ use crate::wal::segment::Segment;
 pub(crate) struct Log {
     pub(super) dir: PathBuf,
     pub salt: Salt,
-    /// Open, so that it can be synced when there are no more file handles.
+    /// The log's directory, kept open so that it can be synced even when file descriptors have run out.
     pub(super) directory: File,
     /// The oldest first.
     pub(super) segments: Mutex<VecDeque<Arc<Segment>>>,
@@ -36,17 +36,17 @@ impl Log {
             && let Some(spare) = lock(&self.spare).take()
             && std::fs::rename(&spare, &path).is_err()
         {
-            // A new file will do. Nothing else would remove the spare.
+            // A new file will do instead. Delete the spare, since nothing else would.
             let _ = std::fs::remove_file(spare);
         }
-        // The file of a failed try is used again: the segment before may point to it already.
+        // If an earlier attempt has left the file, it is reused: the previous segment may already point to it.
         let file = open(&path)?;
         self.mark(&file, Position::new(number, 0), end_before)?;
         file.sync_all()?;
         self.directory.sync_all()?;
         let segment = Arc::new(Segment::new(number, file));
         if let Some(before) = self.segment(number - 1) {
-            // With this mark a start notices if the new file is lost.
+            // With this mark at the end of the previous segment, recovery notices if the new file is lost.
             self.mark(&before.file, end_before, Position::first_of(number))?;
             before.file.sync_data()?;
         }
@@ -54,13 +54,14 @@ impl Log {
         Ok(segment)
     }
 
-    /// Writes a mark that says the log was durable up to `durable`. At a segment's start it says where the previous one
-    /// ended, or 0 if that one is no longer needed. After a segment's end it says that the next one has begun.
+    /// Writes a mark, an empty batch that says that the log was durable up to `durable`. At a segment's start it says
+    /// where the previous segment ended, or 0 if that one has been released. At a segment's end it says that the next
+    /// one has begun.
     fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
         file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
     }
 
-    /// A segment that is still needed.
+    /// The segment with this number, unless it has been released.
     pub(crate) fn segment(&self, number: u32) -> Option<Arc<Segment>> {
         let segments = lock(&self.segments);
         segments.iter().find(|segment| segment.number == number).cloned()
@@ -82,7 +83,7 @@ impl Log {
         Segment::path(&self.dir, number)
     }
 
-    /// The numbers of the damaged segments that no call before has given.
+    /// The numbers of the damaged segments that no earlier call has returned.
     pub(crate) fn newly_damaged(&self) -> Vec<u32> {
         let segments = lock(&self.segments);
         let damaged = segments.iter().filter(|segment| segment.is_damaged());
@@ -90,13 +91,13 @@ impl Log {
         new.map(|segment| segment.number).collect()
     }
 
-    /// The segment that is being written. Whoever holds it keeps all later ones too.
+    /// The segment that is being written. Holding it also keeps all later segments from being released.
     pub(crate) fn newest(&self) -> Arc<Segment> {
         Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
     }
 
-    /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably:
-    /// an older one that came back after a crash would write old records over newer ones.
+    /// Releases the segments that are flushed and have no readers. They are released one at a time, oldest first, and
+    /// each durably: an older one that came back after a crash would write old records over newer ones.
     ///
     /// Returns the files that it has deleted. Their space is free once they are closed.
     pub(crate) fn release(&self) -> io::Result<Vec<File>> {
@@ -104,13 +105,13 @@ impl Log {
         let oldest_if_free = || {
             let segments = lock(&self.segments);
             let oldest = segments.front().filter(is_free)?;
-            // Under the lock, so that the scrub either holds the segment already or never gets it.
+            // Set under the lock, so that the scrub either holds the segment already or never gets it.
             oldest.is_being_released.store(true, Ordering::Relaxed);
             Some(oldest.number)
         };
         let mut deleted = Vec::new();
         while let Some(number) = oldest_if_free() {
-            // If it fails, no later segment may go before it: a start refuses a log with a gap.
+            // If this fails, no later segment may be released: recovery refuses a log with a gap.
             let is_kept = self.retire(number)?;
             let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
             deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file));
@@ -118,10 +119,10 @@ impl Log {
         Ok(deleted)
     }
 
-    /// True if its file is kept as the spare. May be called again if it fails.
+    /// Deletes a segment's file, or keeps it as the spare and returns true. May be called again if it fails.
     fn retire(&self, number: u32) -> io::Result<bool> {
-        // The next segment must say that it is the first now. This takes a handle of its own: the system reports a
-        // failed write once per handle, and the writer must get that report.
+        // First mark the next segment as the oldest. That needs its own file handle: the kernel reports a failed write
+        // once per handle, and the writer must get that report.
         let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
         self.mark(&next, Position::new(number + 1, 0), Position::default())?;
         next.sync_data()?;
@@ -142,13 +143,13 @@ impl Log {
         Ok(is_kept)
     }
 
-    /// Gives the space of the spare back. If that fails, the next start does it.
+    /// Deletes the spare file to free its space. If that fails, the next start deletes it.
     pub(crate) fn remove_spare(&self) {
         let spare = lock(&self.spare).take();
         let _ = spare.map(std::fs::remove_file);
     }
 
-    /// The length of these segments' files together.
+    /// The total length of the files of the segments that `counts` selects.
     pub(crate) fn bytes_of(&self, counts: impl Fn(&Segment) -> bool) -> u64 {
         let segments = lock(&self.segments);
         let counted = segments.iter().filter(|segment| counts(segment));

@@ -1,5 +1,5 @@
-//! The memtable: one WAL segment's names (storage keys), in table order, each with the position of its latest stored
-//! form.
+//! The memtable: one WAL segment's names (storage keys), in table order, each with the extent of its latest value in
+//! the segment.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -10,23 +10,24 @@ use twox_hash::XxHash3_64;
 use crate::base::allocation::allocated_bytes;
 use crate::wal::format::Extent;
 
-/// Names up to this length are kept in place, as in `RecordKey`.
+/// Names up to this length are stored inline, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
-/// What an entry costs beside a longer name: 80 bytes, in nodes of which a third is empty.
+/// The memory of an entry, not counting a name that is too long to be inline: 80 bytes, in B-tree nodes that are a
+/// third empty.
 const ENTRY_BYTES: usize = 128;
 /// A sample that exceeds this many names is halved.
 const SAMPLE_MAX: usize = 256;
 
 /// The filter has a word for this many names, so it passes about one absent name in a hundred.
 const NAMES_PER_WORD: usize = 4;
-/// About as many of the shortest records fit into a segment.
+/// The most names for which a filter is sized. About this many of the shortest records fit into a segment.
 const NAMES_MAX: usize = 1 << 20;
 
 /// A name of a record or a fact.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
-/// A name, preceded by its first sixteen bytes as a number that sorts the same. They hold the hash of a record's name,
-/// so a search mostly compares numbers.
+/// The map's key for a name: its first sixteen bytes as a number that sorts the same, and then the name. Those bytes
+/// include the hash of a record's key, so a search mostly compares numbers.
 fn ranked(name: &[u8]) -> (u128, Name) {
     let mut first = [0; 16];
     let length = name.len().min(16);
@@ -37,12 +38,12 @@ fn ranked(name: &[u8]) -> (u128, Name) {
 #[derive(Debug, Default)]
 pub(crate) struct Memtable {
     extents: BTreeMap<(u128, Name), Extent>,
-    /// A blocked Bloom filter of the names, or empty. Most look-ups are of other names, and it costs them one access to
-    /// memory where the tree costs six.
+    /// A blocked Bloom filter of the names, or empty. Most look-ups are for absent names, and the filter answers those
+    /// with one memory access where the tree needs six.
     filter: Vec<u64>,
-    /// What they take in memory, about.
+    /// Roughly how much memory the entries take.
     pub bytes: usize,
-    /// How many of them are removed.
+    /// How many of the entries are removals.
     pub removals: usize,
     /// About one of every `1 << halvings` names.
     sample: Vec<Name>,
@@ -57,7 +58,7 @@ pub(crate) struct Sample {
 }
 
 impl Memtable {
-    /// With a filter for as many names as take this much memory.
+    /// An empty memtable, with a Bloom filter sized for `bytes_max` of entries.
     pub(crate) fn filtered(bytes_max: usize) -> Self {
         Self {
             filter: vec![0; (bytes_max / ENTRY_BYTES).min(NAMES_MAX) / NAMES_PER_WORD],
@@ -65,7 +66,7 @@ impl Memtable {
         }
     }
 
-    /// Notes what was written last.
+    /// Sets a name's latest extent.
     pub(crate) fn insert(&mut self, name: &[u8], extent: Extent) {
         self.removals += usize::from(extent.is_removal());
         if let Some(before) = self.extents.insert(ranked(name), extent) {
@@ -90,14 +91,14 @@ impl Memtable {
         }
     }
 
-    /// The name's word, and its bits in that.
+    /// The index of the name's word in the Bloom filter, and the name's bits in that word. `None` without a filter.
     fn in_filter(&self, name: &[u8]) -> Option<(usize, u64)> {
         let hash = XxHash3_64::oneshot(name);
         let word = ((hash >> 32) as usize).checked_rem(self.filter.len())?;
         Some((word, (0..4).fold(0, |bits, at| bits | 1 << (hash >> (6 * at) & 63))))
     }
 
-    /// By a hash, since commits write their kinds of records in a fixed order.
+    /// The sample is chosen by hash, not by count, since commits write their kinds of records in a fixed order.
     fn is_sampled(&self, name: &[u8]) -> bool {
         XxHash3_64::oneshot(name).trailing_zeros() >= self.halvings
     }
@@ -119,7 +120,7 @@ impl Memtable {
         self.extents.get(&ranked(name)).copied()
     }
 
-    /// In order, from a name on.
+    /// The entries from `name` on, in order.
     pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Extent)> + use<'a> {
         let extents = self.extents.range(ranked(name)..);
         extents.map(|((_, name), extent)| (name, *extent))
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
     use crate::wal::format::Position;
 
-    /// Short ones, and such as begin alike for longer than a search compares at first.
+    /// Short names, and names whose common prefix is longer than the sixteen bytes that a search compares first.
     fn name() -> impl Strategy<Value = Vec<u8>> {
         let tail = vec(prop_oneof![Just(0_u8), Just(1), Just(255)], 0..4);
         (0_usize..18, tail).prop_map(|(alike, tail)| [vec![7; alike], tail].concat())

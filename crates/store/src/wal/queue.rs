@@ -12,16 +12,16 @@ use crate::base::lock::lock;
 use crate::wal::format::{Batch, Position};
 use crate::wal::segment::SEGMENT_BYTES;
 
-/// A batch that has reached this is closed: one huge import does not hold up everybody's sync.
+/// A batch is closed once it has this size, so that one huge import does not hold up everybody's sync.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 struct State {
-    /// Closed because they were long enough.
+    /// The batches that were closed at `BATCH_BYTES_MAX`, the oldest first.
     full: VecDeque<Batch>,
     open: Batch,
     is_closed: bool,
-    /// The writer is to take what waits.
+    /// The writer has been asked to take the waiting commits.
     is_due: bool,
 }
 
@@ -41,7 +41,8 @@ impl State {
     }
 }
 
-/// Bounded by the operations that the core admits (`OPERATIONS_MAX`).
+/// The commits that wait for the writer. Their number is bounded by the operations that the core admits
+/// (`OPERATIONS_MAX`).
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
@@ -67,7 +68,7 @@ impl Queue {
         encoded
     }
 
-    /// The writer takes what waits as soon as it is free.
+    /// Wakes the writer, which takes the waiting commits as soon as it is free.
     pub(crate) fn write_out(&self) {
         let mut state = lock(&self.state);
         if !state.is_due && state.waiting() > 0 {
@@ -77,8 +78,8 @@ impl Queue {
         }
     }
 
-    /// The open batch is the last one of its segment, if that is `number` still. The writer takes it even if it is
-    /// empty.
+    /// Makes the open batch the last one of the segment `number`, unless that has ended already. The writer takes the
+    /// batch even if it is empty.
     pub(crate) fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
         state.open.ends_segment |= state.open.at.segment() == number;
@@ -86,7 +87,7 @@ impl Queue {
         self.arrived.notify_one();
     }
 
-    /// Nothing more will come; what waits is still written.
+    /// Lets the writer end once it has written the waiting commits.
     pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.arrived.notify_one();
@@ -96,7 +97,7 @@ impl Queue {
         lock(&self.state).is_closed
     }
 
-    /// Commits that wait.
+    /// The number of waiting commits.
     pub(crate) fn len(&self) -> usize {
         lock(&self.state).waiting()
     }

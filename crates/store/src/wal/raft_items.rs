@@ -10,13 +10,13 @@ use crate::wal::memtable::Name;
 use crate::wal::segment::Segment;
 use crate::wal::unflushed::WalValue;
 
-/// What the names of their parts begin with.
+/// The prefix of all items' names.
 ///
 /// ```text
 /// name:   | ff ff ff ff | 'l' | group u64 BE | kind u8 | entry's number u64 BE, else 0 |
 /// stored: | what the core keeps there | CRC32C u32 LE of all before |
 ///
-/// kind 0  the head: start u64 LE and what the core says     kind 1  the snapshot     kind 2  an entry
+/// kind 0  the head: start u64 LE, then the hard state     kind 1  the snapshot     kind 2  an entry
 /// ```
 const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
 pub(crate) const HEAD: u8 = 0;
@@ -26,7 +26,7 @@ pub(crate) const ENTRY: u8 = 2;
 /// The live items of all Raft logs by name, each with its location. An item keeps its segment from being released.
 pub(crate) type RaftItems = BTreeMap<Name, WalValue>;
 
-/// True if it is the name of something that a group keeps.
+/// True if the name is that of an item of a Raft log.
 pub(crate) fn is_raft_item(name: &[u8]) -> bool {
     name.starts_with(&PREFIX)
 }
@@ -57,7 +57,8 @@ pub(crate) fn parse_name(name: &[u8]) -> Option<ItemId> {
     })
 }
 
-/// Notes items that are durable in this segment, in the order in which they were written.
+/// Applies stored and removed items to the index. They must be durable in `segment`, and in the order in which they
+/// were written.
 pub(crate) fn note_durable(live: &mut RaftItems, items: Vec<(Name, Extent)>, segment: &Arc<Segment>) {
     for (name, extent) in items {
         match extent.is_removal() {

@@ -22,10 +22,10 @@ use crate::wal::unflushed::IndexedSegment;
 
 pub(crate) struct Recovered {
     pub log: Log,
-    /// The names that each segment wrote last, the oldest segment first.
+    /// Each segment with its rebuilt memtable, the oldest first.
     pub segments: Vec<IndexedSegment>,
     pub raft_items: RaftItems,
-    /// Where the last one ends. The next segment has the next number.
+    /// Where the last segment ends. The next segment gets the following number.
     pub end: Position,
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
     let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
-    // Where the log ends, and up to where it was on the disk, as far as it is read.
+    // Where the part of the log that has been read so far ends, and up to where it says that it was durable.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
     for &number in &numbers {
@@ -53,7 +53,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             if !is_newest || durable > end || number != end.segment() + 1 {
                 return Err(damaged(number, 0, "its beginning makes no sense"));
             }
-            // It was being created when the node stopped, and is created again.
+            // This segment was being created when the node stopped. The writer will create it again.
             break;
         }
         if !is_oldest && number != end.segment() + 1 || is_oldest && found.begin != Position::default() {
@@ -69,8 +69,8 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         }
         let file = open(&path).map_err(OpenError::io(&path))?;
         if is_newest {
-            // After a failed sync the page cache may show what the disk does not hold, so this is rewritten before
-            // anything relies on it.
+            // After a failed sync the page cache may show what the disk does not hold. So the newest segment is
+            // rewritten and synced before anything relies on it.
             let whole = &bytes[..end.offset() as usize];
             let written = file.write_all_at(whole, 0).and_then(|()| file.set_len(end.offset()));
             let written = written.and_then(|()| file.sync_all());
@@ -96,7 +96,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     })
 }
 
-/// The numbers of the segments in `dir`, in order. Files that were kept for later segments are removed.
+/// The numbers of the segments in `dir`, in order. Spare files are deleted.
 fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
     for entry in std::fs::read_dir(dir)? {
@@ -112,19 +112,19 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
     Ok(numbers)
 }
 
-/// What a segment holds up to the first place where no batch is.
+/// What a segment holds, up to the first offset without a valid batch.
 #[derive(Default)]
 struct SegmentContents {
     memtable: Memtable,
     raft_items: Vec<(Name, Extent)>,
-    /// Where the segment before it ended.
+    /// Where the previous segment ended, according to this one's first mark.
     begin: Position,
     end: Position,
-    /// Up to here the log was on the disk, as the last batch says.
+    /// How far the log was durable, according to the last batch.
     durable: Position,
 }
 
-/// `Err`: the offset of a malformed batch with a correct checksum.
+/// Reads a segment's batches. The error is the offset of a batch that has a correct checksum but a malformed item.
 fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64> {
     let mut found = SegmentContents {
         end: Position::new(number, 0),

@@ -11,22 +11,22 @@ use crate::disk::errors::is_media_error;
 use crate::disk::page_cache::{self, Wait};
 use crate::wal::format::Extent;
 
-/// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start
-/// longer.
+/// A segment ends with the batch that reaches this size. Smaller segments would make more tables to merge, and larger
+/// ones would make a start take longer.
 pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// A segment that is written, or holds what is in no table yet. Whoever may read it holds it.
+/// An open segment. Whoever may still read it holds an `Arc` of it, which keeps it from being released.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub number: u32,
     pub file: File,
-    /// Its tables are on the disk. It goes once nobody holds it or an older one.
+    /// Its records and facts are durable in tables. It is released once nobody holds it or an older segment.
     is_flushed: AtomicBool,
-    /// Its release has begun: the file may be gone, or be written anew as a later segment.
+    /// Its release has begun: the file may be gone, or already reused for a later segment.
     pub(super) is_being_released: AtomicBool,
-    /// Up to here it consists of complete, durable batches.
+    /// Up to this offset the file consists of complete, durable batches.
     pub durable_bytes: AtomicU64,
-    /// A scrub or a read has found a fault in it. It is to go soon, and its file is not used again.
+    /// A scrub or a read has found a fault in the file. The segment is to be released soon, and its file is not reused.
     pub(super) is_damaged: AtomicBool,
     pub(super) is_damage_reported: AtomicBool,
 }
@@ -48,14 +48,14 @@ impl Segment {
         dir.join(format!("{number:08x}.log"))
     }
 
-    /// A stored form; `None` if the name was removed.
+    /// Reads a value; `None` if the name was removed.
     pub(crate) fn read(&self, extent: Extent, wait: Wait) -> io::Result<Option<Bytes>> {
         let mut stored = vec![0; extent.bytes as usize];
         self.read_into(extent, &mut stored, wait)?;
         Ok((!extent.is_removal()).then(|| stored.into()))
     }
 
-    /// The same into a buffer, which is empty afterwards if the name was removed.
+    /// Reads a value into a buffer, which is empty afterwards if the name was removed.
     pub(super) fn read_into(&self, extent: Extent, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
         debug_assert_eq!(extent.at.segment(), self.number, "a place of another segment");
         stored.resize(extent.bytes as usize, 0);
@@ -64,7 +64,7 @@ impl Segment {
         })
     }
 
-    /// Everything in it is in tables, durably.
+    /// Notes that the segment's records and facts are durable in tables.
     pub(crate) fn flushed(&self) {
         self.is_flushed.store(true, Ordering::Release);
     }

@@ -12,7 +12,7 @@ use crate::wal::recovery::{Recovered, recover};
 use crate::wal::segment::Segment;
 use crate::wal::unflushed::IndexedSegment;
 
-/// A segment of batches, each with one name, and where these begin.
+/// The bytes of a segment whose batches have one name each, and the offsets of these batches.
 struct Written {
     bytes: Vec<u8>,
     begins: Vec<usize>,
@@ -35,7 +35,7 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
     Written { bytes, begins }
 }
 
-/// A log of so many empty segments, each begun by a start.
+/// A log of `count` empty segments, each begun by a start.
 fn log_of(dir: &Path, count: u32) -> Recovered {
     for _ in 0..count {
         let found = recover(dir, SALT).expect("sound");
@@ -46,7 +46,7 @@ fn log_of(dir: &Path, count: u32) -> Recovered {
     recover(dir, SALT).expect("sound")
 }
 
-/// How many names each segment has after a start, if the log is sound.
+/// How many names each segment has after recovery, if that finds no damage.
 fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
     let found = recover(dir, SALT)?;
     let counts = found.segments.iter().map(|IndexedSegment { segment, memtable }| {
@@ -69,7 +69,7 @@ fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<
     let dir = directory();
     let mut bytes = segment.bytes.clone();
     change(&mut bytes);
-    // What a file that is used again held before.
+    // Append the old contents of a recycled file.
     let rubbish = write(3, Position::default(), 40, 0).bytes;
     bytes.extend_from_slice(&rubbish[bytes.len()..]);
     let first = bytes.iter().zip(&segment.bytes).position(|(now, before)| now != before);

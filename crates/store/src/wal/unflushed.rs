@@ -19,14 +19,14 @@ use crate::wal::memtable::{Memtable, Name};
 use crate::wal::segment::Segment;
 use crate::wal::window::Window;
 
-/// The names of one segment.
+/// A segment with its memtable.
 #[derive(Debug)]
 pub(crate) struct IndexedSegment {
     pub segment: Arc<Segment>,
     pub memtable: Memtable,
 }
 
-/// A stored form in the log, or that a name was removed.
+/// A reference to a value in the log, or to a removal. It keeps its segment from being released.
 #[derive(Clone, Debug)]
 pub(crate) struct WalValue {
     pub segment: Arc<Segment>,
@@ -39,13 +39,13 @@ impl WalValue {
         Self { segment, extent }
     }
 
-    /// Reads it; `None` if the name was removed.
+    /// Reads the value; `None` if the name was removed.
     pub(crate) fn read(&self, wait: Wait) -> Result<Option<Bytes>, StoreError> {
         let read = self.segment.read(self.extent, wait);
         read.map_err(|error| self.unreadable(&error))
     }
 
-    /// The same as one of many. `later` are the places that will be asked for next.
+    /// Reads the value as one of many, through a [`Window`]. `later` are the extents that will be read next.
     pub(crate) fn read_through<'a>(
         &self,
         window: &'a mut Window,
@@ -65,23 +65,23 @@ impl WalValue {
 
 #[derive(Default)]
 pub(crate) struct Unflushed {
-    /// The oldest first. The last one is being written.
+    /// The segments that are not flushed yet, the oldest first. The last one is being written.
     pub segments: VecDeque<Arc<IndexedSegment>>,
-    /// Gets the others. `None` once the store is closed: what is left stays in the log.
+    /// Sends full segments to the flusher. `None` once the store is closed; unflushed segments then stay in the log.
     pub flusher: Option<Sender<Arc<IndexedSegment>>>,
 }
 
 impl Unflushed {
-    /// The log goes on with this part. The one before it is complete, and waits for its flush.
+    /// Adds the segment that is written from now on, and sends the previous one to the flusher.
     pub(crate) fn begin(&mut self, indexed: IndexedSegment) {
         if let Some((flusher, complete)) = self.flusher.as_ref().zip(self.segments.back()) {
-            // A flusher that has ended leaves it in the log.
+            // If the flusher has ended, the segment stays in the log.
             let _ = flusher.send(Arc::clone(complete));
         }
         self.segments.push_back(Arc::new(indexed));
     }
 
-    /// The names of the segment that is being written.
+    /// The memtable of the segment that is being written.
     pub(crate) fn newest(&mut self) -> &mut Memtable {
         let indexed = self.segments.back_mut().and_then(Arc::get_mut);
         &mut indexed.expect("the flusher gets only complete parts").memtable
@@ -91,13 +91,13 @@ impl Unflushed {
         self.segments.back().map_or(0, |indexed| indexed.segment.number)
     }
 
-    /// What the log holds of a name; `None`: the tables say.
+    /// The newest value or removal of a name in the memtables. `None` means that the tables must be asked.
     pub(crate) fn find(&self, name: &[u8]) -> Option<WalValue> {
         let mut newest_first = self.segments.iter().rev();
         newest_first.find_map(|indexed| Some(WalValue::new(&indexed.segment, indexed.memtable.get(name)?)))
     }
 
-    /// The names of a range, each once.
+    /// The names in a range, each once and with its newest value.
     pub(crate) fn within<'a>(
         &'a self,
         range: &'a Range,
@@ -112,7 +112,7 @@ impl Unflushed {
             names.map(|(name, at)| (name, WalValue::new(segment, at)))
         };
         let all = self.segments.iter().map(|indexed| of_segment(indexed));
-        // Of equal names the newest comes first, and stays.
+        // Among equal names the newest sorts first, so `dedup_by` keeps it.
         let merged = all.kmerge_by(move |(a, in_a): &(&Name, WalValue), (b, in_b): &(&Name, WalValue)| {
             direction
                 .order(a, b)
@@ -122,7 +122,7 @@ impl Unflushed {
         merged.dedup_by(|(a, _), (b, _)| a == b)
     }
 
-    /// What the names take in memory, about.
+    /// Roughly how much memory the memtables take.
     pub(crate) fn bytes(&self) -> usize {
         self.segments.iter().map(|indexed| indexed.memtable.bytes).sum()
     }

@@ -12,18 +12,18 @@ use crate::wal::format::{BATCH_HEAD_BYTES, BatchHead, Position, Salt, read_head}
 use crate::wal::log::Log;
 use crate::wal::segment::Segment;
 
-/// A part of the log that was checked.
+/// The result of verifying a part of the log.
 #[derive(Default)]
 pub(crate) struct Verified {
     pub bytes: u64,
-    /// Its segment is damaged, and is marked so.
+    /// The segment is damaged, and has been marked as such.
     pub is_damaged: bool,
-    /// Where to go on; `None` behind the last segment.
+    /// Where to continue; `None` after the last segment.
     pub next: Option<Position>,
 }
 
 impl Log {
-    /// Checks about `bytes_max` of one segment, from a batch on. Segments behind `last` are left out, or a scrub that
+    /// Verifies about `bytes_max` of one segment, from a batch on. Segments after `last` are left out, or a scrub that
     /// is slower than the writer would never end.
     pub(crate) fn verify(&self, from: Position, last: u32, bytes_max: u64) -> io::Result<Verified> {
         let Some(segment) = self.first_from(from.segment()).filter(|segment| segment.number <= last) else {
@@ -38,7 +38,7 @@ impl Log {
             }
             Ok(reader.offset)
         };
-        // The first mark of a segment may just have been written anew.
+        // Try twice: the release of the previous segment may just be rewriting this one's first mark.
         let reached = match check().or_else(|_| check()) {
             Ok(reached) => Some(reached),
             Err(error) if is_media_error(&error) => None,
@@ -58,7 +58,7 @@ impl Log {
     }
 }
 
-/// `InvalidData` unless a whole batch that belongs there is next.
+/// Verifies the next batch. Fails with `InvalidData` unless it is complete and was written for that position.
 fn verify_batch(reader: &mut DiskReader, segment: u32, salt: Salt) -> io::Result<()> {
     let (at, mut head) = (Position::new(segment, reader.offset as usize), [0; BATCH_HEAD_BYTES]);
     reader.read_exact(&mut head)?;

@@ -1,5 +1,5 @@
-//! Reads of many stored forms from the log. A system call costs as much as copying several kilobytes, so those that lie
-//! close together share one.
+//! Reads many values from the log. A system call costs as much as copying several kilobytes, so values that lie close
+//! together are read with one call.
 
 use std::io;
 
@@ -7,9 +7,9 @@ use crate::disk::page_cache::Wait;
 use crate::wal::format::{Extent, Position};
 use crate::wal::segment::Segment;
 
-/// One read passes over at most so many bytes between two stored forms.
+/// Two values share a read only if the gap between them is no longer than this.
 const GAP_BYTES_MAX: u64 = 8 << 10;
-/// And it takes no further one beyond so many bytes.
+/// A read is not extended to further values beyond this length.
 const SPAN_BYTES_MAX: u64 = 64 << 10;
 
 /// The part of the log that was read last.
@@ -18,12 +18,12 @@ pub(crate) struct Window {
     at: Position,
     bytes: Vec<u8>,
     /// A read has failed, which may take seconds. A bad sector must neither hide its neighbours nor be tried again with
-    /// each of them, so stored forms are read one by one from then on.
+    /// each of them, so values are read one by one from then on.
     has_failed: bool,
 }
 
 impl Window {
-    /// Lends a stored form; `None` if the name was removed. `later` are the places that will be asked for next.
+    /// Reads a value; `None` if the name was removed. `later` are the extents that will be read next.
     pub(crate) fn read(
         &mut self,
         segment: &Segment,
@@ -59,7 +59,7 @@ fn end_of(extent: Extent) -> Position {
     extent.at.plus(extent.bytes as usize)
 }
 
-/// From a place to the last of the later ones that follow it closely.
+/// Extends `extent` over those of the `later` extents that follow it closely.
 fn span_of(extent: Extent, later: impl Iterator<Item = Extent>) -> Extent {
     let (limit, mut end) = (extent.at.plus(SPAN_BYTES_MAX as usize), end_of(extent));
     for next in later.filter(|next| !next.is_removal()) {

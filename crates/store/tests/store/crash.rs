@@ -150,16 +150,16 @@ fn any_call_may_fail() {
     };
     let calls =
         "openat pwrite64 write ftruncate fdatasync fsync /^rename /^link /^unlink pread64 read getdents64 statx";
-    // Side by side, because most of the time passes in waits for the next try.
+    // The cases run in parallel, because they spend most of their time waiting for retries.
     std::thread::scope(|scope| calls.split(' ').for_each(|call| _ = scope.spawn(move || try_all(call))));
 }
 
-/// A kill comes after flushes, and before their segments are given up. The start flushes them again, so for a while
+/// A kill comes after flushes, and before their segments are released. The start flushes them again, so for a while
 /// tables hold old records over newer ones.
 #[test]
 fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() {
     let mut tested = Dir::new().open();
-    // No segment is given up while a directory has the name of the spare.
+    // No segment is released while a directory has the name of the spare.
     let obstacle = tested.dir.join("store/log/00000001.spare");
     std::fs::create_dir(&obstacle).expect("made");
     (1..=4).for_each(|round| tested.fill(0..5_600, |_| vec![round]));

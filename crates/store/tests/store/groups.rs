@@ -9,7 +9,7 @@ use torc_core::model::storage::{GroupLog, LogChange, StoreOp, StoreReply};
 
 use crate::harness::{Dir, Tested};
 
-/// Logs as they should be.
+/// The expected logs.
 type Model = BTreeMap<GroupId, GroupLog>;
 
 /// Changes the model as a group could: more entries, others in place of some, a later start, or a log that begins anew.

@@ -94,7 +94,7 @@ impl Dir {
         tested.stop()
     }
 
-    /// What a kill would leave now.
+    /// A copy of the directory, as a kill would leave it now.
     pub fn copy(&self) -> Self {
         let try_copy = |_| {
             let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
@@ -130,7 +130,7 @@ impl Dir {
 
 struct Collector(Sender<Vec<(Token, StoreReply)>>, Sender<StoreHealth>);
 
-// Nobody listens any more when a test drops its store.
+// Send errors are ignored: the receiver is gone once a test drops its store.
 impl Completions for Collector {
     fn stored(&self, batch: &mut Vec<(Token, StoreReply)>) {
         let _ = self.0.send(std::mem::take(batch));
@@ -147,7 +147,7 @@ pub struct Tested {
     pub boot: BootState,
     replies: Receiver<Vec<(Token, StoreReply)>>,
     health: Receiver<StoreHealth>,
-    /// Answers that nobody has waited for yet. Those given on the spot are here at once.
+    /// Answers that nobody has waited for yet. Immediate answers are put here too.
     pub answered: BTreeMap<Token, StoreReply>,
     next_token: u64,
     pub dir: Dir,
@@ -231,7 +231,7 @@ impl Tested {
         }
     }
 
-    /// Waits until the store tells of such a health.
+    /// Waits until the store reports a health that meets the condition.
     pub fn tells(&self, is_so: impl Fn(StoreHealth) -> bool) {
         while !is_so(self.health.recv_timeout(PATIENCE).expect("told in time")) {}
     }

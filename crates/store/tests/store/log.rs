@@ -68,7 +68,7 @@ fn a_kill_loses_what_a_lying_sync_has_acknowledged() {
     tested.run([put(key(1), record(b"true"))]);
     tested.store.faults().fsync = FsyncFault::Lie;
     tested.run([put(key(2), record(b"a lie"))]);
-    // It looks well while the process lives.
+    // The commit can be read while the process lives.
     assert_eq!(tested.get(&key(2)), Ok(record(b"a lie")));
     let mut copied = tested.dir.copy().open();
     assert_eq!(copied.get(&key(1)), Ok(record(b"true")));

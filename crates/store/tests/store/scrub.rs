@@ -1,4 +1,4 @@
-//! Tests of the scrub on real tables: sound files, flipped bytes anywhere in a table, discarded files.
+//! Tests of the scrub on real tables: intact files, flipped bytes anywhere in a table, discarded files.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::harness::{BUCKET, Dir, PATIENCE, Tested, all_of, damage, key, put, re
 
 const COUNT: u64 = 3_000;
 
-/// Can't be compressed. Every hundredth is long enough to be stored outside the table.
+/// An incompressible value. Every hundredth is long enough to be stored outside the table.
 pub fn value(number: u64) -> Vec<u8> {
     let words = 0..if number.is_multiple_of(100) { 750 } else { 25 };
     let words = words.map(|word| twox_hash::XxHash3_64::oneshot_with_seed(word, &number.to_le_bytes()));

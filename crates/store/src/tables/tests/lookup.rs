@@ -17,7 +17,7 @@ use crate::tables::writes::merge;
 
 const NAMES: u32 = 40_000;
 
-/// Even numbers, with values of a hundred bytes.
+/// Flushes the even numbers as names, with values of a hundred bytes.
 fn write(tables: &Tables) {
     let item = |number: u32| Ok((name(2 * number), Some(name(number).repeat(25).into())));
     tables.flush((0..NAMES).map(item)).expect("flushed");
@@ -126,7 +126,7 @@ fn a_sample_stands_for_all_entries_though_some_blocks_hold_many_more_than_others
     assert!(sample.len() <= 1_024 + 128);
 }
 
-/// Otherwise a salvage would lose the sound records of older tables.
+/// Otherwise a salvage would lose the intact records of older tables.
 #[test]
 fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
     let dir = directory();

@@ -43,7 +43,7 @@ fn new(texts: &[&str]) -> (TempDir, Tables) {
     (dir, tables)
 }
 
-/// Writes `text`: names and what is stored under them, or names alone, which are removed.
+/// Flushes `text`, a list of items: a name with its value, or a name alone, which is removed.
 pub(crate) fn flush(tables: &Tables, text: &str) {
     let owned = |text: &str| Bytes::copy_from_slice(text.as_bytes());
     let items = text.split(", ").map(|item| match item.split_once(' ') {
@@ -59,7 +59,7 @@ fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), Store
     entries.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
 }
 
-/// All that is there, in the same form.
+/// All records, in the form that `flush` takes.
 fn all(tables: &Tables) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let items = records(tables).map(|item| item.expect("readable"));
@@ -95,7 +95,8 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
 
 #[test]
 fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_replaced_leaves_it() {
-    // Long ones lie outside the tables, each compressed by itself, and go once a quarter of their file is old.
+    // Long values are separated and compressed one by one. Their space is freed once a quarter of their file is
+    // garbage.
     for (length, percent_max) in [(1_000, 60), (5_000, 90)] {
         let (_dir, tables) = new(&[]);
         for round in 0..40 {
@@ -216,7 +217,7 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
     let corrupt = corrupt("b", "c");
     tables.add_corruption(vec![corrupt.clone()]);
     tables.discard(&corrupt).expect_err("no table can be written");
-    // Nobody asks again until a merge has met it once more.
+    // Nothing retries the discard until a merge has met the damage again, so merges must resume.
     assert!(!tables.is_damaged.load(Relaxed), "there are no merges any more");
     drop(tables);
     std::fs::remove_dir(obstacle).expect("removed");
@@ -512,7 +513,7 @@ fn lacks_handles_and_space() {
         drop(handles);
         limit_files(None);
         failures[round % 2] += usize::from(flushed.is_err()) + usize::from(merged.is_err());
-        // As after a kill, too.
+        // Check a copy of the directory too, which is what a kill would leave.
         let copy = directory();
         let copying = Command::new("cp").arg("-rT").args([dir.path(), copy.path()]).status();
         assert!(copying.expect("starts").success());

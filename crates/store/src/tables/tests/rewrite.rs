@@ -22,7 +22,7 @@ fn name(number: u32) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// Can't be compressed. Every hundredth is separated.
+/// An incompressible value. Every hundredth is long enough to be separated.
 fn value(number: u32, round: u64) -> Bytes {
     let words = 0..if number.is_multiple_of(100) { 600 } else { 12 };
     let words = words.map(|word| XxHash3_64::oneshot_with_seed(word << 8 | round, &name(number)));

@@ -34,7 +34,7 @@ fn replaced_files() -> (TempDir, Tables, Vec<File>, impl Iterator<Item = bool>) 
     (dir, tables, files, scan)
 }
 
-/// For each file, how many names it has and whether it was shrunk.
+/// For each file, its number of hard links and whether it was shrunk.
 fn fates(files: &[File]) -> Vec<(u64, bool)> {
     let all = files.iter().map(|file| file.metadata().expect("open"));
     all.map(|metadata| (metadata.nlink(), metadata.len() <= PIECE_BYTES))
