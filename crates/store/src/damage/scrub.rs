@@ -1,6 +1,5 @@
-//! The scrub, done in parts that each continue at a position. First the WAL and every table file are read from the
-//! disk, bypassing all caches, and their checksums are verified: a bad Bloom filter would hide records. Then the
-//! checksums of all records and facts are verified.
+//! The scrub, in parts that each resume at a position. It first verifies the checksums of the WAL and of every table
+//! file on the disk, bypassing all caches (a bad Bloom filter would hide records), then those of all records and facts.
 //!
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with

@@ -1,7 +1,6 @@
 //! Look-ups of one name in one table. `lsm-tree` parses the blocks, but this module fetches them, for three reasons: a
 //! look-up must be able to fail instead of waiting for the disk; it must cause no read-ahead; and data blocks, of which
-//! a random read needs only a thirtieth, must not push filters and indexes out of the block cache. Filter and index
-//! have two levels, of which the upper is called the *top*.
+//! a random read needs only a thirtieth, must not push filters and indexes out of the block cache.
 //!
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
@@ -58,7 +57,7 @@ pub(super) struct TableReader {
     found_in_a_row: AtomicU32,
 }
 
-/// The lists of a table's index blocks and filter blocks.
+/// The upper levels of a table's index and filter: the lists of their blocks.
 struct Tops {
     index: IndexBlock,
     /// `None` if the filter is one block.

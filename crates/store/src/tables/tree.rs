@@ -369,7 +369,7 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
     let separation = KvSeparationOptions::default()
         .separation_threshold(SEPARATED_BYTES_MIN)
         .compression(CompressionType::Lz4)
-        // A file is worth writing anew once a quarter of it is garbage. The oldest ones come first.
+        // A file is worth rewriting once a quarter of it is garbage. The oldest ones come first.
         .age_cutoff(1.0 / parts as f32);
     let first = FilterPolicyEntry::Bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001));
     let others = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
