@@ -1,4 +1,4 @@
-//! Ranges of storage keys.
+//! The order of storage keys, and ranges of them.
 
 use bytes::Bytes;
 use torc_core::model::key::after_prefix;
@@ -21,4 +21,13 @@ pub(crate) fn within_bucket(mut range: Range) -> Range {
 
 pub(crate) fn is_within(name: &[u8], range: &Range) -> bool {
     name >= &range.start[..] && range.end.as_deref().is_none_or(|end| name < end)
+}
+
+/// The first 16 bytes of a name as a number. Names whose numbers differ sort like their numbers.
+#[inline]
+pub(crate) fn sort_prefix(name: &[u8]) -> u128 {
+    let mut prefix = [0; 16];
+    let length = name.len().min(prefix.len());
+    prefix[..length].copy_from_slice(&name[..length]);
+    u128::from_be_bytes(prefix)
 }

@@ -9,10 +9,12 @@ use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{Block, BlockHandle, IndexBlock};
 use lsm_tree::{Result, Table};
 
+use crate::base::ranges::sort_prefix;
+
 /// The blocks of a filter, in the order of their names. Each is read when it is first queried.
 pub(super) struct ResidentFilter {
-    /// For each block, the first 16 bytes of its last name, as given by [`start_of`].
-    starts: Box<[u128]>,
+    /// For each block, the first 16 bytes of its last name, as given by [`sort_prefix`].
+    prefixes: Box<[u128]>,
     blocks: Box<[(BlockHandle, OnceLock<FilterBlock>)]>,
 }
 
@@ -26,12 +28,12 @@ impl ResidentFilter {
     /// `top` is the table's list of its filter blocks.
     pub(crate) fn new(top: &IndexBlock) -> Self {
         let listed = top.iter().map(|block| {
-            let start = start_of(block.materialize(top.as_slice()).end_key());
-            (start, (BlockHandle::new(block.offset, block.size), OnceLock::new()))
+            let prefix = sort_prefix(block.materialize(top.as_slice()).end_key());
+            (prefix, (BlockHandle::new(block.offset, block.size), OnceLock::new()))
         });
-        let (starts, blocks): (Vec<_>, Vec<_>) = listed.unzip();
+        let (prefixes, blocks): (Vec<_>, Vec<_>) = listed.unzip();
         Self {
-            starts: starts.into(),
+            prefixes: prefixes.into(),
             blocks: blocks.into(),
         }
     }
@@ -44,9 +46,9 @@ impl ResidentFilter {
         search: impl FnOnce() -> Option<BlockHandle>,
         read: impl FnOnce(BlockHandle) -> Result<Block>,
     ) -> Result<Option<&FilterBlock>> {
-        let start = start_of(name);
-        let mut at = self.starts.partition_point(|other| *other < start);
-        if self.starts.get(at) == Some(&start) {
+        let prefix = sort_prefix(name);
+        let mut at = self.prefixes.partition_point(|other| *other < prefix);
+        if self.prefixes.get(at) == Some(&prefix) {
             let Some(found) = search() else { return Ok(None) };
             at = (self.blocks).partition_point(|(handle, _)| handle.offset() < found.offset());
         }
@@ -59,12 +61,4 @@ impl ResidentFilter {
         }
         Ok(block.get())
     }
-}
-
-/// The first 16 bytes of a name as a number. Names whose numbers differ sort like their numbers.
-fn start_of(name: &[u8]) -> u128 {
-    let mut start = [0; 16];
-    let length = name.len().min(start.len());
-    start[..length].copy_from_slice(&name[..length]);
-    u128::from_be_bytes(start)
 }

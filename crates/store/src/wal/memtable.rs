@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::base::allocation::allocated_bytes;
+use crate::base::ranges::sort_prefix;
 use crate::wal::format::Extent;
 
 /// Names up to this length are stored inline, as in `RecordKey`.
@@ -29,10 +30,7 @@ pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 /// The map's key for a name: its first sixteen bytes as a number that sorts the same, and then the name. Those bytes
 /// include the hash of a record's key, so a search mostly compares numbers.
 fn ranked(name: &[u8]) -> (u128, Name) {
-    let mut first = [0; 16];
-    let length = name.len().min(16);
-    first[..length].copy_from_slice(&name[..length]);
-    (u128::from_be_bytes(first), Name::from_slice(name))
+    (sort_prefix(name), Name::from_slice(name))
 }
 
 #[derive(Debug, Default)]
