@@ -1,37 +1,35 @@
 //! Backups: their files in a folder or in S3, and the tasks that write, verify and restore them. The cluster group
 //! hands out the tasks (`torc_core::cluster::backups`); the server runs them on a thread of their own.
 //!
-//! A full backup and those that build on it share a folder. `docs/internals/backups.md` has the formats.
+//! A full backup and the later ones that build on it share a folder at the *target*. An available bucket is saved as
+//! records. A consistent bucket is saved as *pages* of records plus its change *feed*, up to a *mark*: a revision with
+//! its time. DynamoDB's tables all lie in one consistent bucket, the *tables' bucket*. `docs/internals/backups.md` has
+//! the formats.
 
 #![warn(unreachable_pub)]
 
 mod archive;
-mod cleanup;
-mod clock;
 mod error;
-mod files;
-mod folder;
-mod manifest;
-mod names;
-mod probe;
+mod format;
+mod fuzzing;
+mod old_paths;
 pub mod restore;
-mod retention;
-mod s3;
 pub mod save;
-mod sealing;
-mod store;
-mod target;
+mod targets;
+mod task;
 mod verify;
-mod worker;
 
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Archive, Found, Listing};
-pub use clock::Clock;
+pub use archive::access::Archive;
+pub use archive::listing::{ListedBackup, Listing};
 pub use error::{Error, Result};
-pub use manifest::{Content, Manifest, SavedBucket};
-pub use sealing::{Keys, read_untrusted};
-pub use target::{Credentials, Target};
+pub use format::manifest::{Content, Manifest, SavedBucket};
+pub use format::sealing::Keys;
+pub use fuzzing::read_untrusted;
+pub use old_paths::*;
+pub use targets::settings::{Credentials, Target};
+pub use task::clock::Clock;
+pub use task::worker::{Ask, Worker};
 pub use verify::verify;
-pub use worker::{Ask, Worker};

@@ -1,16 +1,17 @@
-//! The envelope of files, manifests, retention and the pace. Process tests have the rest.
+//! Tests of the files' envelope, of retention and of the rate limit. The server's process tests cover the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use torc_core::access::Secret;
 
-use crate::archive::{Archive, Listing};
+use crate::archive::access::Archive;
+use crate::archive::listing::{ListedFile, Listing};
+use crate::archive::retention::expired;
 use crate::error::Error;
-use crate::retention::expired;
-use crate::sealing::Keys;
-use crate::target::Target;
-use crate::worker::Worker;
+use crate::format::sealing::{Keys, Unsealed};
+use crate::targets::settings::Target;
+use crate::task::worker::Worker;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -26,7 +27,7 @@ fn an_encrypted_file_opens_with_any_line_of_the_key_file_and_under_its_own_name_
         sealed,
         keys(&["old"]).seal("a", b"the content, the content, the content")
     );
-    let (content, is_encrypted) = keys(&["new", "old"]).open("a", &sealed).unwrap();
+    let Unsealed { content, is_encrypted } = keys(&["new", "old"]).open("a", &sealed).unwrap();
     assert_eq!((&content[..11], is_encrypted), (&b"the content"[..], true));
     assert!(matches!(keys(&["old"]).open("b", &sealed), Err(Error::Damaged { .. })));
     for others in [keys(&["new"]), keys(&[])] {
@@ -63,7 +64,8 @@ fn a_file_that_unpacks_beyond_the_limit_is_refused() {
     assert!(bomb.len() < 100_000 && keys(&[]).open("a", &bomb).is_err());
 }
 
-/// Full backups of the cluster `c`: number, day, and whether it is verified.
+/// The folders that retention deletes. `fulls` are the full backups of the cluster `c`: number, day, and whether it is
+/// verified.
 fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Vec<String> {
     let mut listing = Listing::default();
     for (number, day, is_verified) in fulls {
@@ -72,7 +74,13 @@ fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Ve
             .take(2 + usize::from(*is_verified));
         for (cluster, ending) in endings.flat_map(|ending| [("c", ending), ("other", ending)]) {
             let path = format!("{cluster}/T-{number}/T-{number}{ending}");
-            listing.0.insert(path, (1, day * DAY_MS));
+            listing.files.insert(
+                path,
+                ListedFile {
+                    bytes: 1,
+                    modified_ms: day * DAY_MS,
+                },
+            );
         }
     }
     let files = expired(&listing, "c", keep_days * DAY_MS, today * DAY_MS);

@@ -1,4 +1,4 @@
-//! The boot state: what the disk says when a node starts, read once before the first operation. One durable commit
+//! The boot state: what a starting node reads from the disk, once, before its first operation. One durable commit
 //! counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
 
 use std::io;
@@ -6,21 +6,21 @@ use std::path::Path;
 
 use torc_core::model::storage::{BootState, Direction, StoreError};
 
-use crate::error::OpenError;
-use crate::meta::{self, Facts};
-use crate::raft_logs::Groups;
-use crate::scan::Scan;
-use crate::shared::Shared;
-use crate::wal::Writer;
+use crate::api::error::OpenError;
+use crate::commit::raft_logs::RaftLogs;
+use crate::commit::writer::Writer;
+use crate::metadata::{self, Facts};
+use crate::reads::scan::Scan;
+use crate::shared::state::Shared;
 
 /// Reads the node's metadata, counts this boot and removes the clean-shutdown marker.
 pub(crate) fn boot(
     dir: &Path,
     shared: &Shared,
-    groups: &mut Groups,
+    raft_logs: &mut RaftLogs,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
-    // A read that merely fails is no damage: `--rebuild` would set sound data aside.
+    // A read that merely fails must not be reported as damage, or `--rebuild` would set intact data aside.
     let unread = |error, what| match error {
         StoreError::Damaged => OpenError::damaged(dir, what),
         error => OpenError::io(dir)(io::Error::other(error)),
@@ -30,16 +30,16 @@ pub(crate) fn boot(
     let changed = facts.boot(nonce | 1);
     let written = writer.write_now(|batch| changed.iter().for_each(|fact| fact.write(batch)));
     written.map_err(OpenError::io(dir))?;
-    let logs = groups.read_all();
+    let logs = raft_logs.read_all();
     facts.state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
     Ok(facts.state)
 }
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
-    let (mut facts, mut is_sound) = (Facts::default(), true);
-    Scan::new(meta::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
-        is_sound = value.is_none_or(|value| facts.read(name, value).is_some());
-        is_sound
+    let (mut facts, mut is_valid) = (Facts::default(), true);
+    Scan::new(metadata::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
+        is_valid = value.is_none_or(|value| facts.read(name, value).is_some());
+        is_valid
     })?;
-    is_sound.then_some(facts).ok_or(StoreError::Damaged)
+    is_valid.then_some(facts).ok_or(StoreError::Damaged)
 }

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
 use torc_core::base::id::Token;
@@ -12,65 +12,61 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply,
-    Write,
+    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply, Write,
 };
 
+use crate::api::completions::Completions;
+use crate::api::error::OpenError;
+use crate::api::options::{Budget, Faults, StoreOptions};
+use crate::api::stats::StoreStats;
+use crate::base::lock::lock;
+use crate::base::priority::give_way;
 use crate::boot::boot;
-use crate::cache::RecordCache;
+use crate::commit::raft_logs::{FLUSHED, RaftLogs};
+use crate::commit::writer::Writer;
+use crate::damage::prober::probe;
+use crate::damage::scrub::Scrubber;
 use crate::directory::{Directory, log_dir, tables_dir};
-use crate::error::OpenError;
-use crate::flusher;
-use crate::health::watch;
-use crate::loads::{self, InlineLoads, Loads, Others};
-use crate::memory::MemoryRecords;
-use crate::meta;
-use crate::options::{Budget, Faults, StoreOptions};
-use crate::page_cache::Wait;
-use crate::priority::give_way;
-use crate::prober::probe;
-use crate::raft_logs::{FLUSHED, Groups};
-use crate::scan::Scan;
-use crate::shared::{Shared, lock};
-use crate::stats::StoreStats;
-use crate::tables::Tables;
-use crate::unflushed::Part;
-use crate::wal::{self, Writer};
+use crate::disk::page_cache::Wait;
+use crate::maintenance::health::watch;
+use crate::maintenance::{compaction, flush};
+use crate::memory::buckets::MemoryRecords;
+use crate::memory::record_cache::RecordCache;
+use crate::metadata;
+use crate::reads::loads::{self, FinishedLoad, InlineLoads, Loads, Others};
+use crate::reads::scan::Scan;
+use crate::shared::state::Shared;
+use crate::tables::trees::Tables;
+use crate::wal::recovery::recover;
+use crate::wal::unflushed::IndexedSegment;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
 /// hops.
-const ON_THE_SPOT_RECORDS: u32 = 64;
+const INLINE_SCAN_RECORDS: u32 = 64;
 
-/// A long commit finds the cached records of so many writes together.
+/// A long commit prefetches the cached records of this many writes at a time.
 const PREFETCHED_WRITES: usize = 32;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
 
-/// Where answers go; called from the store's threads.
-pub trait Completions: Send + Sync + 'static {
-    /// Answers to operations for which [`Store::submit`] returned `None`, a whole batch at once. Whatever is left in
-    /// `batch` is dropped. The store's internal notifications come this way too, so [`Store::answered`] must see them
-    /// all, in order.
-    fn stored(&self, batch: &mut Vec<(Token, StoreReply)>);
-    /// The store's health has changed.
-    fn health(&self, health: StoreHealth);
-}
-
-/// An open store and what it found.
+/// An open store, and what it has read at startup.
 pub struct Opened {
     pub store: Store,
-    /// For the core. The incarnation is already durable and counted up, the marker already durably deleted.
+    /// The boot state for the core. The incarnation has already been incremented, and the clean-shutdown marker
+    /// deleted, both durably.
     pub boot: BootState,
 }
 
 /// An open store. Used by one thread.
 pub struct Store {
     shared: Arc<Shared>,
-    groups: Groups,
+    /// The state of the current scrub pass. Only the scrub's thread locks it.
+    scrubber: Arc<Mutex<Scrubber>>,
+    raft_logs: RaftLogs,
     cache: RecordCache,
     loads: Loads,
     /// Keeps the record that `at_hand` has lent out: the cache may drop it.
-    shown: Option<Arc<Record>>,
+    lent: Option<Arc<Record>>,
     inline: InlineLoads,
     memory: MemoryRecords,
     budget: Budget,
@@ -81,7 +77,7 @@ pub struct Store {
     cache_hits: u64,
     cache_misses: u64,
     records_written: u64,
-    // Last, so that the lock outlives everything else.
+    // The last field, so that the directory's lock is released after everything else is dropped.
     directory: Directory,
 }
 
@@ -94,7 +90,7 @@ impl Store {
         let dir = &options.dir;
         let directory = Directory::claim(&options)?;
         let budget = Budget::split(options.memory_bytes_max);
-        let found = wal::recover(&log_dir(dir), directory.salt)?;
+        let found = recover(&log_dir(dir), directory.salt)?;
         let tables_dir = tables_dir(dir);
         let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {
@@ -102,21 +98,22 @@ impl Store {
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let shared = Arc::new(Shared::new(found.log, tables, completions));
-        let ((flusher, parts), mut groups) = (channel(), found.groups);
+        let ((flusher, full_segments), mut raft_logs) = (channel(), RaftLogs::new(found.raft_items));
         lock(&shared.unflushed).flusher = Some(flusher);
-        for part in found.segments {
-            lock(&shared.unflushed).begin(part);
+        for segment in found.segments {
+            lock(&shared.unflushed).begin(segment);
         }
         let writer = Writer::new(&shared, options.sync_interval, budget.names, found.end);
         let mut writer = writer.map_err(OpenError::io(dir))?;
-        let boot = boot(dir, &shared, &mut groups, &mut writer)?;
+        let boot = boot(dir, &shared, &mut raft_logs, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
             shared,
-            groups,
+            scrubber: Arc::default(),
+            raft_logs,
             cache: RecordCache::new(budget.record_cache),
             loads: Loads::default(),
-            shown: None,
+            lent: None,
             inline: InlineLoads::default(),
             memory: MemoryRecords::default(),
             budget,
@@ -129,21 +126,28 @@ impl Store {
             directory,
         };
         store.fit_cache();
-        let begun = store.begin_threads(options.clone(), writer, parts);
+        let begun = store.start_threads(options.clone(), writer, full_segments);
         begun.map_err(OpenError::io(dir))?;
         Ok(Opened { store, boot })
     }
 
-    fn begin_threads(&mut self, options: StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
+    fn start_threads(
+        &mut self,
+        options: StoreOptions,
+        writer: Writer,
+        full_segments: Receiver<Arc<IndexedSegment>>,
+    ) -> io::Result<()> {
         let (to_merger, flushed) = channel();
-        self.spawn("torc-flusher", move |shared| flusher::flush(shared, &parts, &to_merger))?;
-        self.spawn("torc-merger", move |shared| flusher::merge(shared, &flushed))?;
+        self.spawn("torc-flusher", move |shared| {
+            flush::flush(shared, &full_segments, &to_merger)
+        })?;
+        self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
         self.spawn("torc-prober", probe)?;
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
-        self.spawn("torc-read-ahead", |shared| shared.read_ahead.helper.run(shared))?;
+        self.spawn("torc-read-ahead", |shared| shared.read_ahead_helper.run(shared))?;
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
         self.spawn("torc-background", |shared| {
             give_way();
@@ -151,7 +155,7 @@ impl Store {
         })?;
         self.spawn("torc-scrubber", |shared| {
             give_way();
-            shared.checker.run(shared);
+            shared.scrub_reader.run(shared);
         })?;
         self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
         Ok(())
@@ -163,7 +167,7 @@ impl Store {
         Ok(())
     }
 
-    /// Performs an operation. `Some`: its answer. `None`: the answer comes through [`Completions::stored`].
+    /// Performs an operation. Returns its answer, or `None` if that will come through [`Completions::stored`].
     pub fn submit(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let reply = self.gather(token, op);
         self.write_out();
@@ -227,19 +231,20 @@ impl Store {
                 is_cold,
             } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
-                let fact = meta::stored(&meta);
+                let fact = metadata::stored(&meta);
                 let must_sync = !matches!(meta, Meta::ClockMark(_));
                 self.shared.queue.push(token, must_sync, |batch| fact.write(batch));
                 None
             }
             StoreOp::ChangeLog(change) => {
-                self.groups.change(token, &change, &self.shared);
+                self.raft_logs.change(token, &change, &self.shared);
                 None
             }
-            StoreOp::ReadLog { group, after, upto } => Some(self.groups.read_entries(group, after, upto)),
+            StoreOp::ReadLog { group, after, upto } => Some(self.raft_logs.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
-                self.shared.checker.push(token, move |shared| {
-                    let part = lock(&shared.scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
+                let scrubber = Arc::clone(&self.scrubber);
+                self.shared.scrub_reader.push(token, move |shared| {
+                    let part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
                 None
@@ -247,15 +252,15 @@ impl Store {
             StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
                 let discard = move |shared: &Shared| shared.tables.discard(&corrupt).map(|()| StoreReply::Done);
-                self.shared.checker.push(token, discard);
+                self.shared.scrub_reader.push(token, discard);
                 None
             }
         }
     }
 
-    /// Stops cleanly: writes what was submitted, then durably stores the marker and its Merkle trees. Nothing may be
-    /// asked of the store afterwards. The other threads are joined only on drop, since a merge does not notice a stop
-    /// while it only drops records.
+    /// Stops cleanly: writes what was submitted, then durably stores the clean-shutdown marker and its Merkle trees.
+    /// The store must not be used afterwards. The threads other than the writer are joined only on drop, since a merge
+    /// does not notice a stop while it only drops records.
     ///
     /// # Errors
     /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor
@@ -263,14 +268,15 @@ impl Store {
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
-            let fact = meta::stored_marker(&marker, trees);
+            let fact = metadata::stored_marker(&marker, trees);
             let written = writer.write_now(|batch| fact.write(batch));
             written.map_err(|_| StoreError::OutOfService)?;
         }
         Ok(())
     }
 
-    /// Closes a store that holds nothing, because its node never had a cluster. Any node may have the directory then.
+    /// Closes a store that holds nothing, because its node never had a cluster. Afterwards any node may use the
+    /// directory.
     ///
     /// # Errors
     /// If the file system fails.
@@ -305,13 +311,14 @@ impl Store {
         self.shared.tables.allow_rests(has_clients && !is_space_short);
     }
 
-    /// The faults in force, to be changed.
+    /// The injected faults, which the caller may change.
     pub fn faults(&self) -> MutexGuard<'_, Faults> {
         lock(&self.shared.faults)
     }
 
-    /// Writes to memory at once, and to the log what is to be on disk. The core asks for no record with a commit on the
-    /// way, and after a failed commit for none at all, so the cache may know the new record already now.
+    /// Applies the writes to `memory` buckets at once, and queues the others for the log. The cache is updated before
+    /// the commit is durable. That is safe because the core reads no record while a commit of it is in flight, and none
+    /// at all after a commit has failed.
     fn commit(&mut self, token: Token, writes: &[Write], durability: Durability, is_cold: bool) -> Option<StoreReply> {
         let are_in = |class| writes.iter().filter(move |write| write.class == class);
         if are_in(StorageClass::Memory).next().is_some() {
@@ -328,12 +335,12 @@ impl Store {
                     None => batch.remove(write.key.as_bytes()),
                 };
                 if write.key.is_partition_head() {
-                    meta::stored_head(write).write(batch);
+                    metadata::stored_head(write).write(batch);
                 }
             }
         });
-        // Nobody else holds the cache's record then, and its memory is used again.
-        self.shown = None;
+        // Drop the lent record, so that the cache is its only owner and can overwrite it in place.
+        self.lent = None;
         for (at, write) in writes.iter().enumerate() {
             if !is_cold && at % PREFETCHED_WRITES == 0 && writes.len() >= PREFETCHED_WRITES {
                 let next = writes[at..].iter().take(PREFETCHED_WRITES);
@@ -342,7 +349,8 @@ impl Store {
             if write.class != StorageClass::Disk {
                 continue;
             }
-            // Few removed records are asked for again, and a million that expire would evict all others.
+            // Removals are not cached: few removed records are read again, and a million that expire would evict all
+            // others.
             match write.record.as_deref().filter(|_| !is_cold) {
                 Some(record) => self.cache.put(&write.key, record),
                 None => self.cache.forget(&write.key),
@@ -361,8 +369,8 @@ impl Store {
         self.fit_cache();
     }
 
-    /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of
-    /// tables. Filters give way to those records too.
+    /// Shrinks the record cache by what must stay in memory: the records of `memory` buckets, and the filters and
+    /// indexes of tables. Those records also reduce the memory for filters.
     fn fit_cache(&mut self) {
         let for_filters = Tables::filter_bytes_max(self.budget.block_cache).saturating_sub(self.memory.bytes);
         self.shared.tables.keep_filters_within(for_filters);
@@ -373,7 +381,8 @@ impl Store {
         self.cache.set_bytes_max(share.saturating_sub(bytes).max(share / 16));
     }
 
-    /// A few records of one key are read inline, unless there are many such scans at a time.
+    /// Scans a range. A client's scan of a few records under one key is done inline, and any other goes to a reader
+    /// thread.
     fn scan(
         &mut self,
         token: Token,
@@ -384,12 +393,12 @@ impl Store {
         is_background: bool,
     ) -> Option<StoreReply> {
         let end = range.end.as_deref().unwrap_or_default();
-        // Names begin with bucket and hash.
+        // The first 12 bytes of a name are its bucket and its key's hash, so this range lies within one key.
         if !is_background && range.start.get(..12) == end.get(..12) {
-            let few = records_max.min(ON_THE_SPOT_RECORDS);
+            let few = records_max.min(INLINE_SCAN_RECORDS);
             let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
                 .page(bytes_max, &self.shared.tombstones_passed);
-            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
+            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > INLINE_SCAN_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
@@ -405,7 +414,7 @@ impl Store {
         None
     }
 
-    /// Reads inline unless that would wait for the disk: it costs less than two thread hops.
+    /// Reads a record inline, which costs less than two thread hops, unless that would wait for the disk.
     fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
         if let Some(record) = self.at_hand(&key, class) {
             return Some(StoreReply::Record(record.cloned()));
@@ -418,21 +427,21 @@ impl Store {
         None
     }
 
-    /// Must see every answer of [`Completions::stored`] before anybody else does: it caches a loaded record, and lets
-    /// groups release their segments. Returns the other operations that have the same answer.
+    /// Must be called with every answer of [`Completions::stored`] before it is used: this caches a loaded record, and
+    /// lets the Raft logs release their segments. Returns the other operations that get the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
-        self.groups.answered(token, reply, &self.shared);
+        self.raft_logs.answered(token, reply, &self.shared);
         if token == FLUSHED {
             self.fit_cache();
         }
         if let Some(at) = self.discards.iter().position(|discard| *discard == token) {
             self.discards.swap_remove(at);
             self.cache.clear();
-            self.loads.all_old();
+            self.loads.invalidate_all();
         }
-        let (keep_as, others) = self.loads.loaded(token).unwrap_or_default();
-        match (keep_as, reply) {
+        let FinishedLoad { cache_as, others } = self.loads.loaded(token).unwrap_or_default();
+        match (cache_as, reply) {
             (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.clone()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,
             _ => {}
@@ -440,15 +449,15 @@ impl Store {
         others
     }
 
-    /// Tells all threads to end. Gives back the writer if all went well. A thread that panicked is a bug, as it is
-    /// here.
+    /// Tells all threads to end, and waits for the writer. Returns the writer unless the store is out of service. If
+    /// the writer has panicked, this panics too.
     fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();
-        self.shared.read_ahead.helper.close();
+        self.shared.read_ahead_helper.close();
         self.shared.reader.close();
         self.shared.background.close();
-        self.shared.checker.close();
+        self.shared.scrub_reader.close();
         self.shared.tables.stop();
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
@@ -466,18 +475,18 @@ impl AtHand for Store {
         }
         if let Some(entry) = self.cache.get(key) {
             self.cache_hits += 1;
-            self.shown.clone_from(entry);
-            return Some(self.shown.as_ref());
+            self.lent.clone_from(entry);
+            return Some(self.lent.as_ref());
         }
         if self.loads.is_under_way(key) {
             return None;
         }
-        self.shown = self.inline.load(&self.shared, key)?;
+        self.lent = self.inline.load(&self.shared, key)?;
         self.cache_misses += 1;
         if self.cache.admits(key) {
-            self.cache.fill(key, self.shown.clone());
+            self.cache.fill(key, self.lent.clone());
         }
-        Some(self.shown.as_ref())
+        Some(self.lent.as_ref())
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {
@@ -492,7 +501,7 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {
-            // The watch need not finish its pause.
+            // Wake the health watchdog and the prober from their pauses.
             thread.thread().unpark();
             thread.join().expect("no panic");
         }

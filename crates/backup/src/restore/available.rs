@@ -1,40 +1,42 @@
-//! Loads one range of a hidden available bucket: the records of the full backup, as the later one has changed them.
+//! Loads one range of an available bucket, which is hidden until the restore ends. It loads the records of the full
+//! backup, with the changes of the later backup applied.
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
-use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::cluster::ring::placement_hash;
-use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::causality::{Record, codec};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Import, Options, Target};
-use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
 use torc_txn::feed::Write;
 
 use crate::error::{Error, Result};
-use crate::files::Reader;
-use crate::manifest::SavedRange;
-use crate::worker::{Worker, options};
+use crate::format::manifest::SavedRange;
+use crate::format::records::decode;
+use crate::task::record_files::RecordReader;
+use crate::task::worker::{Worker, options};
 
-/// A round is sorted into the bucket's order, which differs from the backup's under a new name. It then has enough
-/// records of each partition to share a write.
+/// Records are read in rounds of this size. Each round is sorted into the bucket's ring order, which differs from the
+/// backup's if the bucket gets a new name. A round is large enough for several records of a partition to share a write.
 const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
-/// The records of one command, and about its bytes. It is small, because a client's request may have to wait for it.
+/// The most records in one import command, and roughly its most bytes. A batch is small because a client's request may
+/// have to wait behind it.
 const BATCH_RECORDS: usize = 100;
 const BATCH_BYTES: usize = 128 << 10;
-/// Keeps an idle cluster busy. Beside clients the node runs only a few of them at a time.
+/// Enough batches to keep an idle cluster busy. While it serves clients, the node runs only a few of them at a time.
 const BATCHES_AT_ONCE: usize = 16;
 
 struct Merged<'a> {
-    records: Reader<'a>,
-    changes: Reader<'a>,
-    /// The next change.
+    records: RecordReader<'a>,
+    changes: RecordReader<'a>,
+    /// The next change, which has been read but not returned yet.
     change: Option<Write>,
 }
 
-/// No record is loaded with a clock after `latest`, so that every later write wins over it.
+/// Loads the range into `bucket`. Timestamps after `latest` are lowered to it, so that every later write wins over the
+/// restored records.
 pub(super) async fn load(
     worker: &Worker,
     folder: &str,
@@ -43,8 +45,8 @@ pub(super) async fn load(
     latest: Wall,
 ) -> Result<()> {
     let mut merged = Merged {
-        records: Reader::new(worker, folder, &saved.records),
-        changes: Reader::new(worker, folder, &saved.changes),
+        records: RecordReader::new(worker, folder, &saved.records),
+        changes: RecordReader::new(worker, folder, &saved.changes),
         change: None,
     };
     loop {
@@ -55,7 +57,7 @@ pub(super) async fn load(
         {
             if let Some(value) = value {
                 bytes += value.len();
-                // A copy, or the store's cache would keep the whole file alive.
+                // Copy the value, or the store's cache would keep the whole file in memory.
                 let decoded = decode(bucket, &name, &Bytes::copy_from_slice(&value));
                 let (target, record) = decoded.ok_or_else(|| merged.records.unreadable())?;
                 round.push((target, record.no_later_than(latest)));
@@ -91,19 +93,6 @@ impl Merged<'_> {
         self.records.next_if(|name| name == changed).await?;
         Ok(self.change.take())
     }
-}
-
-/// A record of a file with its key; `None` if the bucket would refuse it.
-pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
-    let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
-    let target = Target {
-        bucket: bucket.id,
-        key: Bytes::copy_from_slice(&name.partition_key()),
-        sort: Bytes::copy_from_slice(name.sort_key()),
-    };
-    let record = codec::read(record).ok()?;
-    let is_key = (1..=PARTITION_KEY_BYTES_MAX).contains(&target.key.len()) && target.sort.len() <= SORT_KEY_BYTES_MAX;
-    (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
 }
 
 fn import(records: Vec<(Target, Record)>) -> Command {

@@ -1,5 +1,5 @@
-//! The writes that make a consistent bucket of a backup: its pages, its feed, and beyond the backup the feed that the
-//! bucket itself still has.
+//! The batches of writes that restore a consistent bucket: its saved pages, its saved feed and, for a moment after the
+//! backup, the feed that the live bucket still has.
 
 use std::collections::VecDeque;
 
@@ -8,35 +8,46 @@ use futures_util::{TryStreamExt, stream};
 use torc_txn::feed::{Loader, Mark, Record};
 
 use crate::error::Result;
-use crate::files::Reader;
-use crate::manifest::{Manifest, SavedMark};
-use crate::restore::Source;
+use crate::format::manifest::SavedMark;
 use crate::restore::feed::{LiveFeed, SavedFeed};
-use crate::restore::until::Cut;
-use crate::worker::{Worker, refused};
+use crate::restore::source::RestorePoint;
+use crate::restore::until::cut::Cut;
+use crate::task::record_files::RecordReader;
+use crate::task::worker::{Worker, refused};
 
-/// Keeps an idle leader busy while the answers travel. Beside clients the node runs only a few of them at a time.
+/// Enough batches to keep an idle leader busy while the answers travel. While it serves clients, the node runs only a
+/// few of them at a time.
 const PAGES_AT_ONCE: usize = 32;
 
-/// A manifest, a bucket of it, and the last moment that is wanted.
-pub(super) type Wanted<'a> = (&'a Manifest, &'a Source, Option<u64>);
+/// The writes of one call that loads records.
+pub(super) struct Batch {
+    /// The number that [`Loader`] has given the batch. The bucket ignores a batch once it has applied one of a later
+    /// stage.
+    pub stage: u64,
+    pub writes: Bytes,
+}
 
 pub(super) struct Batches<'a> {
     pub loader: Loader,
-    pub pages: Reader<'a>,
+    pub pages: RecordReader<'a>,
     worker: &'a Worker,
     feed: SavedFeed<'a>,
-    /// Of the files, until they have been read.
+    /// The backup's last mark. It is passed to the loader once the saved feed has been read.
     last: Option<Mark>,
     live: Option<LiveFeed>,
     cut: Option<Cut>,
-    /// Read and dated, but not yet in a batch.
+    /// Records of the feed that have been read and dated, but are not yet in a batch.
     waiting: VecDeque<Record>,
 }
 
 impl<'a> Batches<'a> {
-    /// `cut` is that of the wanted moment.
-    pub(super) fn new(worker: &'a Worker, (manifest, source, until_ms): Wanted<'a>, cut: Option<Cut>) -> Result<Self> {
+    /// `cut` must be what [`Cut::find`] has returned for `point`.
+    pub(super) fn new(worker: &'a Worker, point: RestorePoint<'a>, cut: Option<Cut>) -> Result<Self> {
+        let RestorePoint {
+            manifest,
+            source,
+            until_ms,
+        } = point;
         let saved = source.saved(manifest)?;
         let dated = |mark: &SavedMark| cut.as_ref().map_or_else(|| mark.into(), |cut| cut.dated(mark));
         let live = source.live().filter(|_| until_ms.is_some());
@@ -44,7 +55,7 @@ impl<'a> Batches<'a> {
         loader.is_split = source.is_split;
         Ok(Self {
             loader,
-            pages: Reader::new(worker, manifest.folder(), &saved.pages),
+            pages: RecordReader::new(worker, manifest.folder(), &saved.pages),
             worker,
             feed: SavedFeed::new(worker, manifest.folder(), saved),
             last: Some(dated(&saved.last)),
@@ -55,7 +66,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch of pages. These may be written in any order.
-    pub(super) async fn next_page(&mut self) -> Result<Option<(u64, Bytes)>> {
+    pub(super) async fn next_page(&mut self) -> Result<Option<Batch>> {
         let mut records = 0;
         while !self.loader.is_full()
             && let Some((name, value)) = self.pages.next().await?
@@ -66,8 +77,8 @@ impl<'a> Batches<'a> {
         Ok(self.take(records).await)
     }
 
-    /// The next batch of the feed. These follow all pages, one by one.
-    pub(super) async fn next_feed(&mut self) -> Result<Option<(u64, Bytes)>> {
+    /// The next batch of the feed. These must be written after all pages, one at a time.
+    pub(super) async fn next_feed(&mut self) -> Result<Option<Batch>> {
         let mut records = 0;
         while !self.loader.is_full() && !self.loader.is_past_until() {
             if let Some(record) = self.waiting.pop_front() {
@@ -95,10 +106,10 @@ impl<'a> Batches<'a> {
         self.waiting = records.into();
     }
 
-    async fn take(&mut self, records: usize) -> Option<(u64, Bytes)> {
-        let batch = self.loader.take()?;
-        self.worker.count(records, batch.1.len()).await;
-        Some(batch)
+    async fn take(&mut self, records: usize) -> Option<Batch> {
+        let (stage, writes) = self.loader.take()?;
+        self.worker.count(records, writes.len()).await;
+        Some(Batch { stage, writes })
     }
 
     /// Writes all batches with `load`.
@@ -109,8 +120,8 @@ impl<'a> Batches<'a> {
         let pages = stream::try_unfold(&mut *self, async |batches| {
             Ok(batches.next_page().await?.map(|batch| (batch, batches)))
         });
-        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |(stage, writes)| load(stage, writes))).await?;
-        while let Some((stage, writes)) = self.next_feed().await? {
+        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |Batch { stage, writes }| load(stage, writes))).await?;
+        while let Some(Batch { stage, writes }) = self.next_feed().await? {
             load(stage, writes).await?;
         }
         Ok(())

@@ -1,29 +1,29 @@
-//! The feed of a consistent bucket, as a restore reads it: that in the backup's files, the backup's last mark, and then
-//! what the bucket itself still has.
+//! The change feed of a consistent bucket as a restore reads it: first from the backup's files, and after the backup's
+//! last mark from the live bucket.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{Copied, Copier, Record};
 
 use crate::error::Result;
-use crate::files::Reader;
-use crate::manifest::SavedGroup;
-use crate::worker::{Worker, refused};
+use crate::format::manifest::SavedGroup;
+use crate::task::record_files::RecordReader;
+use crate::task::worker::{Worker, refused};
 
 pub(super) struct SavedFeed<'a> {
-    reader: Reader<'a>,
+    reader: RecordReader<'a>,
     /// The first record of the next revision.
     next: Option<Record>,
 }
 
 pub(super) struct LiveFeed {
     bucket: BucketId,
-    /// `None` at its end.
+    /// `None` once the feed has been read to its end.
     copier: Option<Copier>,
 }
 
 impl<'a> SavedFeed<'a> {
     pub(super) fn new(worker: &'a Worker, folder: &'a str, saved: &'a SavedGroup) -> Self {
-        let reader = Reader::new(worker, folder, &saved.feed);
+        let reader = RecordReader::new(worker, folder, &saved.feed);
         Self { reader, next: None }
     }
 
@@ -49,7 +49,7 @@ impl LiveFeed {
         Self { bucket, copier }
     }
 
-    /// The next page, which may be empty. That of a split bucket ends with a whole revision.
+    /// The next page of the feed, which may be empty. In a split bucket, a page never ends within a revision.
     pub(super) async fn next(&mut self, worker: &Worker) -> Result<Option<Vec<Record>>> {
         let Some(copier) = &mut self.copier else {
             return Ok(None);

@@ -7,11 +7,20 @@ use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::{Bucket, Databases, POOL, POOL_ID};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::manifest::Manifest;
-use crate::restore::{Plan, Request};
+use crate::format::manifest::Manifest;
+use crate::restore::plan::RestorePlan;
+use crate::restore::request::Request;
 
-/// Gives names to quorums that count more answers than the bucket will have copies. Once it has its former copies
-/// again, a name asks for no fewer answers than the number did.
+/// The Redis databases that use another bucket than they did in the backup.
+pub(super) struct ChangedDatabases {
+    /// Their former bucket exists or is being restored, so they can be set back.
+    pub restorable: Databases,
+    /// Their former bucket is gone.
+    pub lost: Databases,
+}
+
+/// Replaces an r or w that exceeds the bucket's new number of copies by `quorum` or `all`. If the bucket gets its
+/// former copies back, the named quorum asks for at least as many answers as the number did.
 pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<String>) {
     for (setting, size) in [("r", &mut bucket.r), ("w", &mut bucket.w)] {
         if let QuorumSize::Count(count) = *size
@@ -30,9 +39,9 @@ pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<Strin
     }
 }
 
-/// The replication that the pool is to get; `None` if it keeps its settings. One table changes nothing for the others,
-/// and only `--replace` or `--n` takes copies away.
-pub(super) fn pool_replication(
+/// The replication that the tables' bucket is to get; `None` if it keeps its settings. Restoring one table changes
+/// nothing for the others, and only `--replace` or `--n` lowers the number of copies.
+pub(super) fn tables_replication(
     saved: Wanted,
     is_all_tables: bool,
     cluster: &Cluster,
@@ -44,25 +53,26 @@ pub(super) fn pool_replication(
     let current = cluster.wanted_by(POOL_ID);
     let wanted = match current {
         Some(current) if !is_all_tables || (!is_decided && current.copies() >= asked.copies()) => current.clone(),
-        Some(_) | None => possible(asked.clone(), cluster),
+        Some(_) | None => nearest_possible(asked.clone(), cluster),
     };
     if wanted != asked {
-        let (gets, asked) = (words(&wanted), words(&asked));
+        let (gets, asked) = (describe(&wanted), describe(&asked));
         notes.push(format!(
             "The tables will have {gets}, not {asked}; `torc bucket set {POOL}` changes that."
         ));
     } else if let Some(current) = current.filter(|current| **current != wanted) {
         notes.push(format!(
             "All tables will have {} instead of {}.",
-            words(&wanted),
-            words(current)
+            describe(&wanted),
+            describe(current)
         ));
     }
     (is_all_tables || current.is_none()).then_some(wanted)
 }
 
-/// The nearest replication that the pool can get. A data centre needs its nodes, and so does each copy that is added.
-fn possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
+/// The replication nearest to `wanted` that the tables' bucket can get. A placement by data centre needs enough nodes
+/// in each, and every added copy needs a node.
+fn nearest_possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
     if cluster.copies_placed(&wanted) == wanted.copies() {
         return wanted;
     }
@@ -73,7 +83,7 @@ fn possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
     }
 }
 
-fn words(wanted: &Wanted) -> String {
+fn describe(wanted: &Wanted) -> String {
     match wanted {
         Wanted::Copies(copies) => format!("n={copies}"),
         Wanted::ByDc(by_dc) => {
@@ -83,37 +93,39 @@ fn words(wanted: &Wanted) -> String {
     }
 }
 
-impl Plan {
-    /// The command that creates an unused pool with the backup's settings, so that its groups share the load.
+impl RestorePlan {
+    /// The command that creates the tables' bucket, if it is unused so far. It gets the backup's settings, so that all
+    /// its groups share the work of loading.
     #[must_use]
     pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), unused) = self.pool().zip(cluster.unused_named(POOL))?;
+        let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(POOL))?;
         let groups = saved.groups;
-        Some(cluster.to_create(Bucket { groups, ..unused }, possible(wanted, cluster)))
+        Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
     }
 
-    /// The command that gives them to a pool that lacks them. It keeps the groups that it has.
+    /// The command that gives the backup's settings to an existing tables' bucket, if they differ. It never lowers the
+    /// number of groups.
     #[must_use]
     pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), old) = self.pool().zip(cluster.bucket_named(POOL))?;
-        let (groups, wanted) = (saved.groups.max(old.groups), possible(wanted, cluster));
+        let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(POOL))?;
+        let (groups, wanted) = (saved.groups.max(old.groups), nearest_possible(wanted, cluster));
         let is_new = groups != old.groups || cluster.wanted_by(POOL_ID) != Some(&wanted);
         is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
     }
 
-    fn pool(&self) -> Option<(Bucket, Wanted)> {
-        Bucket::from_saved(&self.tables.as_ref()?.pool.as_ref()?.0)
+    fn tables_bucket(&self) -> Option<(Bucket, Wanted)> {
+        Bucket::from_saved(&self.tables.as_ref()?.bucket_settings.as_ref()?.0)
     }
 
-    /// The Redis databases that differ from the backup's: those that can be set, and those whose bucket is gone.
-    pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> (Databases, Databases) {
+    pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> ChangedDatabases {
         let (catalog, restored) = (cluster.catalog(), Vec::from_iter(self.settings()));
         let differs = |(number, name): &(&u8, &String)| {
             self.is_all && catalog.database((**number).into()).is_none_or(|now| **now != ***name)
         };
         let differing = manifest.databases.iter().filter(differs);
         let is_there = |name: &str| catalog.named(name).is_some() || restored.iter().any(|(new, _)| *new.name == *name);
-        (differing.map(|(number, name)| (*number, name.as_str().into())))
-            .partition(|(_, name): &(_, Arc<str>)| is_there(name))
+        let (restorable, lost) = (differing.map(|(number, name)| (*number, name.as_str().into())))
+            .partition(|(_, name): &(_, Arc<str>)| is_there(name));
+        ChangedDatabases { restorable, lost }
     }
 }

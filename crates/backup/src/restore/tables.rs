@@ -1,4 +1,5 @@
-//! Loads tables into the pool. A first pass over the backup finds their schemas as of the wanted moment.
+//! Loads DynamoDB's tables into the tables' bucket. A first pass over the backup finds their schemas as of the wanted
+//! moment.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +9,27 @@ use torc_dynamodb::{Response, Restore, RestoreStep, Schemas};
 use torc_txn::feed::{put_write, writes_in};
 
 use crate::error::{Error, Result};
-use crate::manifest::Manifest;
+use crate::format::manifest::Manifest;
 use crate::restore::batches::Batches;
-use crate::restore::until::Cut;
-use crate::restore::{Plan, Tables};
-use crate::worker::Worker;
+use crate::restore::plan::{NewTables, RestorePlan};
+use crate::restore::source::RestorePoint;
+use crate::restore::until::cut::Cut;
+use crate::task::worker::Worker;
 
 pub(super) async fn load(
     worker: &Worker,
     manifest: &Manifest,
-    tables: &Tables,
-    plan: &Plan,
+    tables: &NewTables,
+    plan: &RestorePlan,
     number: u64,
 ) -> Result<()> {
-    let wanted = (manifest, &tables.source, plan.until_ms);
-    let cut = Cut::find(worker, wanted).await?;
-    let schemas = schemas(Batches::new(worker, wanted, cut.clone())?).await?;
+    let point = RestorePoint {
+        manifest,
+        source: &tables.source,
+        until_ms: plan.until_ms,
+    };
+    let cut = Cut::find(worker, point).await?;
+    let schemas = schemas(Batches::new(worker, point, cut.clone())?).await?;
     worker.progress().records = 0;
     let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
     let mut prefixes = BTreeSet::new();
@@ -48,7 +54,7 @@ pub(super) async fn load(
             false => run(worker, number, RestoreStep::Load { stage, writes }).await,
         }
     };
-    Batches::new(worker, wanted, cut)?.load(load).await
+    Batches::new(worker, point, cut)?.load(load).await
 }
 
 async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
@@ -57,25 +63,25 @@ async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
         schemas.on_write(&name, value.as_deref());
     }
     batches.pages.skip_rest();
-    while let Some((_, batch)) = batches.next_feed().await? {
-        let writes = writes_in(&batch).unwrap_or_default();
+    while let Some(batch) = batches.next_feed().await? {
+        let writes = writes_in(&batch.writes).unwrap_or_default();
         (writes.iter()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));
     }
     Ok(schemas)
 }
 
-/// Gives the tables of the restore with this number their names.
+/// Makes the tables that the restore with this number has loaded visible under their names.
 ///
 /// # Errors
-/// None of them is installed then, unless the pool did not answer.
+/// No table was installed, unless the error is that the tables' bucket did not answer.
 pub async fn install_tables(worker: &Worker, number: u64) -> Result<()> {
     run(worker, number, RestoreStep::Install).await
 }
 
-/// Gives up those of a restore that has failed.
+/// Discards the tables that a failed restore has loaded.
 ///
 /// # Errors
-/// The next restore of tables gives them up then.
+/// The tables stay until the next restore of tables discards them.
 pub async fn discard_tables(worker: &Worker, number: u64) -> Result<()> {
     run(worker, number, RestoreStep::Discard).await
 }

@@ -1,43 +1,33 @@
-//! Adds a backup's users that the cluster lacks. A user that it has stays as it is.
+//! Adds the users of a backup that the cluster lacks. Existing users stay as they are.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use torc_core::access::{Access, Change, Key, KeyHash, KeyId, User};
+use torc_core::access::{Change, Key, KeyHash, KeyId, User};
 use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
-use crate::manifest::Manifest;
-use crate::restore::Plan;
-use crate::sealing::random;
+use crate::format::manifest::Manifest;
+use crate::format::sealing::random;
+use crate::restore::plan::RestorePlan;
 
 pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<String>> {
     let unsecured = || Error::Refused("this cluster is not secured, so it can have no users; leave --users out".into());
-    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, saved(manifest)?);
+    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, manifest.saved_users()?);
     let names = saved.keys().filter(|name| !access.users().contains_key(*name));
     Ok(names.map(|name| name.to_string()).collect())
 }
 
-pub(crate) fn saved(manifest: &Manifest) -> Result<BTreeMap<Arc<str>, User>> {
-    let lacks = "the backup has no users: only an encrypted one of a secured cluster has; leave --users out";
-    let users = manifest.users.as_ref().ok_or_else(|| Error::Refused(lacks.into()))?;
-    Access::users_from_saved(&users.0)
-        .ok_or_else(|| Error::damaged(&manifest.path, "has users that this release can't read"))
-}
-
-impl Plan {
-    /// The changes that are still to be made, in order.
+impl RestorePlan {
+    /// The changes that are still needed to add the planned users, in the order in which to apply them.
     ///
     /// # Errors
-    /// The manifest is not the one that was planned with.
+    /// The manifest has no readable users, so it is not the one that the plan was made with.
     pub fn to_add_users(&self, manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Change>> {
         let (Some(access), false) = (cluster.access(), self.users.is_empty()) else {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();
-        for (name, User { grants, keys }) in saved(manifest)? {
+        for (name, User { grants, keys }) in manifest.saved_users()? {
             let had = access.users().get(&name).map(|user| &user.keys);
-            // An earlier run of this task may have begun with it.
+            // An earlier run of this task may have created the user already, with only the first of its keys.
             let is_ours = had.is_none_or(|had| !had.is_empty() && keys.starts_with(had));
             if !is_ours || !self.users.iter().any(|wanted| **wanted == *name) {
                 continue;
@@ -55,7 +45,8 @@ impl Plan {
     }
 }
 
-/// A new user needs a key, and nobody knows this one.
+/// A random key that nobody knows. A user without keys is created with it, since creation needs one, and then it is
+/// revoked.
 fn unknown_key() -> Key {
     Key {
         id: KeyId(u64::from_le_bytes(random())),

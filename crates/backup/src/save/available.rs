@@ -1,5 +1,5 @@
-//! Saves one range of an available bucket, as a strict quorum shows it. A full backup also saves a hash of each record.
-//! A later one walks those beside the bucket, and saves what differs.
+//! Saves one hash range of an available bucket, read with a strict quorum. A full backup also saves a hash of each
+//! record. A later backup compares the bucket with those hashes, and saves only what differs.
 //!
 //! A record's name in a file is its `RecordKey` without the bucket's id, so files are in the order of the ring.
 
@@ -14,10 +14,10 @@ use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_128;
 
 use crate::error::Result;
-use crate::files::{Reader, Writer};
-use crate::manifest::{RANGES, SavedRange};
-use crate::save::Destination;
-use crate::worker::{Worker, options};
+use crate::format::manifest::{RANGES, SavedRange};
+use crate::save::destination::Destination;
+use crate::task::record_files::{RecordReader, RecordWriter};
+use crate::task::worker::{Worker, options};
 
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;
@@ -38,9 +38,9 @@ pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) ->
         next: Some(RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT)),
         last: Vec::new(),
     };
-    let mut records = Writer::new(to.worker, to.folder, to.id);
+    let mut records = RecordWriter::new(to.worker, to.folder, to.id);
     let Some(full) = to.base.and_then(|base| base.bucket(bucket.id.0)?.range(range)) else {
-        let mut hashes = Writer::new(to.worker, to.folder, to.id);
+        let mut hashes = RecordWriter::new(to.worker, to.folder, to.id);
         while let Some(page) = walk.page().await? {
             for (name, record) in page {
                 records.push(&name, Some(&record)).await?;
@@ -53,7 +53,7 @@ pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) ->
             changes: Vec::new(),
         });
     };
-    let mut hashes = Reader::new(to.worker, to.folder, &full.hashes);
+    let mut hashes = RecordReader::new(to.worker, to.folder, &full.hashes);
     while let Some(page) = walk.page().await? {
         for (name, record) in page {
             while let Some((gone, _)) = hashes.next_if(|old| *old < *name).await? {
@@ -108,7 +108,7 @@ impl Walk<'_> {
                 &item.sort,
             );
             let name = &key.as_bytes()[size_of::<u32>()..];
-            // The head of a hash comes again on each page that has fields of it.
+            // The head record of a Redis hash is repeated on each page that has some of its fields. Save it once.
             if let Some(record) = item.record.filter(|_| is_inside(key.hash64()) && *name > *self.last) {
                 name.clone_into(&mut self.last);
                 records.push((name.to_vec(), codec::encode(&record)));

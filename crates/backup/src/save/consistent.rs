@@ -1,21 +1,22 @@
-//! Saves a consistent bucket or the pool: the feed since the last backup if that is still there, and else pages too.
+//! Saves a consistent bucket. If its change feed still reaches back to the last backup, only that feed is saved.
+//! Otherwise all its records are saved too, as pages.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::POOL_ID;
 use torc_dynamodb::Schemas;
 use torc_txn::feed::{Call, Copied, Copier, Loader, Mark, Record, writes_in};
 
-use crate::clock;
 use crate::error::{Error, Result};
-use crate::files::Writer;
-use crate::manifest::SavedGroup;
-use crate::save::Destination;
-use crate::worker::refused;
+use crate::format::manifest::SavedGroup;
+use crate::save::destination::Destination;
+use crate::task::marks;
+use crate::task::record_files::RecordWriter;
+use crate::task::worker::refused;
 
 pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
         match copy(to, bucket, feed_ms, Some(base)).await {
-            Err(Error::Lapsed) => {
+            Err(Error::FeedExpired) => {
                 tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
             }
             other => return other,
@@ -28,13 +29,13 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
         Copier::after(base.last.revision, feed_ms)
     });
-    let [mut pages, mut feed] = [(); 2].map(|()| Writer::new(to.worker, to.folder, to.id));
+    let [mut pages, mut feed] = [(); 2].map(|()| RecordWriter::new(to.worker, to.folder, to.id));
     let mut saved = base.cloned().unwrap_or_default();
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
     loop {
         let replies;
         if copier.job() == (Call::Mark { kept_ms: feed_ms }).job() {
-            (saved.last, replies) = clock::mark(to.worker, bucket, copier.job()).await?;
+            (saved.last, replies) = marks::take(to.worker, bucket, copier.job()).await?;
         } else {
             replies = to.worker.call_feed(bucket, copier.job()).await?;
         }

@@ -1,4 +1,5 @@
-//! Errors of the tables. What they held is still there, and a retry may succeed. The error's kind says more:
+//! Errors of the tables. After an error the tables still hold their data, and a retry may succeed. The error's kind
+//! tells the cause:
 //!
 //! - `InvalidData`: damage. A file's content differs from what was written, or its I/O errors persist.
 //! - `Other`: `lsm-tree` gave up. The files' checksums tell whether something is damaged.
@@ -14,22 +15,19 @@ use std::path::Path;
 use lsm_tree::Error;
 use torc_core::model::storage::StoreError;
 
-use crate::error::OpenError;
+use crate::api::error::OpenError;
+use crate::disk::errors::damaged;
 
 /// What `lsm-tree` panics with if a record points to a file of values that the manifest does not have.
 const VALUE_IS_GONE: &str = "did not match any blob";
-
-pub(crate) fn damaged(what: impl Display) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("a table is damaged: {what}"))
-}
 
 pub(super) fn unusable(why: impl Display) -> io::Error {
     io::Error::other(format!("the tables can't be used: {why}"))
 }
 
-fn of_engine(error: Error) -> io::Error {
+fn from_engine(error: Error) -> io::Error {
     match error {
-        // A file that ends before what its index says is in it is damaged.
+        // An unexpected end of file is damage: the file is shorter than its index says.
         Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => error,
         Error::Io(_)
         | Error::ChecksumMismatch { .. }
@@ -43,7 +41,7 @@ fn of_engine(error: Error) -> io::Error {
     }
 }
 
-fn of_panic(panic: Box<dyn Any + Send>) -> io::Error {
+fn from_panic(panic: Box<dyn Any + Send>) -> io::Error {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     match text.or_else(|| panic.downcast_ref().copied()).unwrap_or("a panic") {
         text if text.contains(VALUE_IS_GONE) => damaged(text),
@@ -51,14 +49,14 @@ fn of_panic(panic: Box<dyn Any + Send>) -> io::Error {
     }
 }
 
-/// True if no later try can read it either.
+/// True if the data are damaged or missing, so that no retry can succeed.
 pub(crate) fn is_lost(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound)
 }
 
-/// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
-/// after any other failure the next read may succeed.
-pub(super) fn of_read(error: io::Error) -> StoreError {
+/// Classifies a failed read. Only a record that is `Damaged` may be overwritten without being read: after any other
+/// failure the next read may succeed.
+pub(super) fn to_store_error(error: io::Error) -> StoreError {
     if error.kind() == ErrorKind::WouldBlock {
         return StoreError::Unreadable;
     }
@@ -70,9 +68,9 @@ pub(super) fn of_read(error: io::Error) -> StoreError {
 }
 
 /// Tells a system error from damage.
-pub(super) fn of_open(error: io::Error, dir: &Path) -> OpenError {
+pub(super) fn to_open_error(error: io::Error, dir: &Path) -> OpenError {
     match error.kind() {
-        // The trailer was looked for before the beginning of the file.
+        // `lsm-tree` has tried to seek to a trailer before the beginning of the file.
         ErrorKind::InvalidInput => OpenError::damaged(dir, "a table is empty, or lacks its end"),
         ErrorKind::InvalidData | ErrorKind::NotFound | ErrorKind::Other => OpenError::damaged(dir, error.to_string()),
         _ => OpenError::io(dir)(error),
@@ -83,18 +81,19 @@ thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// True while a panic of this thread becomes an error: a panic hook that ends the process is to let it pass.
+/// True while this thread's panics are caught and turned into errors. A panic hook that ends the process must let those
+/// pass.
 #[must_use]
 pub fn is_guarded() -> bool {
     IS_GUARDED.get()
 }
 
-/// Calls `lsm-tree`, which meets some kinds of damage with a panic.
+/// Calls `lsm-tree` and turns its panics into errors, since it panics on some kinds of damage.
 pub(super) fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> io::Result<T> {
     let before = IS_GUARDED.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));
     IS_GUARDED.set(before);
-    done.map_err(of_panic)?.map_err(of_engine)
+    done.map_err(from_panic)?.map_err(from_engine)
 }
 
 /// Guards each step of an iterator.

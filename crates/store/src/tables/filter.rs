@@ -1,5 +1,6 @@
-//! The resident filter of a merged table. Every write of a new key asks one filter of each level, so filters are worth
-//! more than any cached record, and they are asked too often for a search through the block cache.
+//! The Bloom filter of a merged table, kept in memory ("resident"). Every write of a new key queries one filter of each
+//! level. So filters are worth more than any cached record, and are queried too often for a search through the block
+//! cache.
 
 use std::sync::OnceLock;
 
@@ -8,10 +9,12 @@ use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{Block, BlockHandle, IndexBlock};
 use lsm_tree::{Result, Table};
 
-/// The blocks of a filter, in the order of their names. Each is read when it is first asked.
+use crate::base::ranges::sort_prefix;
+
+/// The blocks of a filter, in the order of their names. Each is read when it is first queried.
 pub(super) struct ResidentFilter {
-    /// The start of each block's last name.
-    starts: Box<[u128]>,
+    /// For each block, the first 16 bytes of its last name, as given by [`sort_prefix`].
+    prefixes: Box<[u128]>,
     blocks: Box<[(BlockHandle, OnceLock<FilterBlock>)]>,
 }
 
@@ -25,27 +28,27 @@ impl ResidentFilter {
     /// `top` is the table's list of its filter blocks.
     pub(crate) fn new(top: &IndexBlock) -> Self {
         let listed = top.iter().map(|block| {
-            let start = start_of(block.materialize(top.as_slice()).end_key());
-            (start, (BlockHandle::new(block.offset, block.size), OnceLock::new()))
+            let prefix = sort_prefix(block.materialize(top.as_slice()).end_key());
+            (prefix, (BlockHandle::new(block.offset, block.size), OnceLock::new()))
         });
-        let (starts, blocks): (Vec<_>, Vec<_>) = listed.unzip();
+        let (prefixes, blocks): (Vec<_>, Vec<_>) = listed.unzip();
         Self {
-            starts: starts.into(),
+            prefixes: prefixes.into(),
             blocks: blocks.into(),
         }
     }
 
-    /// The block in whose range a name lies. Where its start does not tell, as within one large collection, `search`
-    /// finds the block by the whole name.
+    /// The filter block in whose range a name lies. Where the name's first 16 bytes don't decide that, as within one
+    /// large collection, `search` finds the block by the whole name.
     pub(crate) fn block(
         &self,
         name: &[u8],
         search: impl FnOnce() -> Option<BlockHandle>,
         read: impl FnOnce(BlockHandle) -> Result<Block>,
     ) -> Result<Option<&FilterBlock>> {
-        let start = start_of(name);
-        let mut at = self.starts.partition_point(|other| *other < start);
-        if self.starts.get(at) == Some(&start) {
+        let prefix = sort_prefix(name);
+        let mut at = self.prefixes.partition_point(|other| *other < prefix);
+        if self.prefixes.get(at) == Some(&prefix) {
             let Some(found) = search() else { return Ok(None) };
             at = (self.blocks).partition_point(|(handle, _)| handle.offset() < found.offset());
         }
@@ -58,12 +61,4 @@ impl ResidentFilter {
         }
         Ok(block.get())
     }
-}
-
-/// Of two names with different starts, the one with the lower start comes first.
-fn start_of(name: &[u8]) -> u128 {
-    let mut start = [0; 16];
-    let length = name.len().min(start.len());
-    start[..length].copy_from_slice(&name[..length]);
-    u128::from_be_bytes(start)
 }

@@ -2,22 +2,24 @@
 //! themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up
 //! in the older ones.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use lsm_tree::AbstractTree;
 use lsm_tree::compaction::PullDown;
-use lsm_tree::{AbstractTree, TableId};
 
-use super::error::guard;
-use super::lookup::TableReader;
-use super::runs::Current;
-use super::space::{index_of, rest_fits};
-use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
-use crate::page_cache::Wait;
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::tables::blob_pointer;
+use crate::tables::error::guard;
+use crate::tables::lookup::{NEWEST, TableReader};
+use crate::tables::runs::TreeSnapshot;
+use crate::tables::space::{index_of, rest_fits};
+use crate::tables::tree::{BLOCK_BYTES, Tree};
+use crate::tables::trees::{Tables, TreeKind};
+use crate::tables::writes::merge_by;
 
 /// An entry costs a merge or a scan about as much time as this many bytes do.
 const ENTRY_BYTES: u64 = 64;
@@ -25,21 +27,23 @@ const ENTRY_BYTES: u64 = 64;
 pub(crate) const TOMBSTONE_BYTES: u64 = ENTRY_BYTES + 32;
 /// Less garbage is not worth a flush and a merge.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// A merge must remove one part in this many of what it reads. So it writes at most four bytes for each that it frees.
+/// A merge is worthwhile if at least one part in this many of what it reads is garbage. So it writes at most four bytes
+/// for each that it frees.
 const GARBAGE_PART_MIN: u64 = 5;
 /// The sample size: how many names of a table are looked up.
 const SAMPLE_NAMES: u64 = 1_024;
-/// They come from at most this many of its blocks.
+/// The sampled names come from at most this many of the table's blocks.
 const SAMPLE_BLOCKS: u64 = 128;
-/// A survey begins no further table after this long, since merges that are due wait meanwhile.
-const SURVEY_TIME: Duration = Duration::from_millis(300);
+/// After this long an estimate starts on no further table, since merges that are due wait meanwhile.
+const ESTIMATE_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// What a merge of all tables would free and what it would read, in bytes.
 pub(crate) struct Garbage {
     pub bytes: u64,
-    /// The part of it that is known to lie in files of values. Only a merge of all tables can rewrite those.
+    /// The part of `bytes` that is known to lie in value files. Only a merge of all tables can rewrite those.
     values_bytes: u64,
-    /// Separated values don't count: they stay where they are unless a quarter of their file is garbage.
+    /// What the merge would read. Separated values don't count: they stay where they are unless a quarter of their file
+    /// is garbage.
     read_bytes: u64,
 }
 
@@ -48,38 +52,33 @@ impl Garbage {
         self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
     }
 
-    /// Once merges of ranges have begun, they go on until half as much is left.
+    /// Whether to continue merging ranges. The threshold is half that for beginning, and garbage in value files does
+    /// not count.
     pub(crate) fn is_worth_a_range(&self) -> bool {
         self.bytes - self.values_bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / (2 * GARBAGE_PART_MIN))
     }
 }
 
-/// What is known of a tree's garbage.
-#[derive(Default)]
-pub(super) struct Survey {
-    /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
-    replaced: BTreeMap<TableId, u64>,
-    /// Garbage in files of values that has too little of each file to be removed.
-    values_left: u64,
-}
-
 impl Tables {
-    /// Looks at tables that are new. False if some are left for the next call.
-    pub(crate) fn survey(&self) -> bool {
-        let until = Instant::now() + SURVEY_TIME;
-        [&self.records, &self.facts].iter().all(|tree| survey(tree, until))
+    /// Estimates the garbage that new tables have made. False if time ran out, and some tables are left for the next
+    /// call.
+    pub(crate) fn estimate_garbage(&self) -> bool {
+        let until = Instant::now() + ESTIMATE_TIME_MAX;
+        [&self.records, &self.facts]
+            .iter()
+            .all(|tree| update_estimate(tree, until))
     }
 
-    /// As far as it is surveyed.
-    pub(crate) fn garbage(&self, kind: Kind) -> Garbage {
+    /// A tree's garbage, as far as it has been estimated.
+    pub(crate) fn garbage(&self, kind: TreeKind) -> Garbage {
         let (tree, mut read_bytes) = (self.tree(kind), 0);
-        let (current, mut survey) = (tree.read(), lock(&tree.survey));
+        let (current, mut estimate) = (tree.read(), lock(&tree.estimate));
         let values = current.tree.stale_blob_bytes();
-        survey.values_left = survey.values_left.min(values);
-        let values_bytes = values - survey.values_left;
+        estimate.values_left = estimate.values_left.min(values);
+        let values_bytes = values - estimate.values_left;
         let mut bytes = values_bytes;
         for table in current.tables() {
-            bytes += table.tombstone_count() * TOMBSTONE_BYTES + survey.replaced.get(&table.id()).unwrap_or(&0);
+            bytes += table.tombstone_count() * TOMBSTONE_BYTES + estimate.replaced.get(&table.id()).unwrap_or(&0);
             let uncompressed = table.metadata.data_block_count * u64::from(BLOCK_BYTES);
             read_bytes += uncompressed.max(table.metadata.file_size) + table.metadata.item_count * ENTRY_BYTES;
         }
@@ -90,35 +89,35 @@ impl Tables {
         }
     }
 
-    /// What becomes garbage when the name is written again, in bytes.
+    /// How many bytes become garbage if the name is written again.
     pub(crate) fn stored_bytes(&self, name: &[u8]) -> u64 {
         stored_bytes(&self.tree_of(name).read(), 0, name)
     }
 
-    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or
-    /// if commits came to wait for it.
-    pub(crate) fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
+    /// Merges all tables into the last level, which also drops tombstones. False if they don't fit into half of
+    /// `space`, or if the merge was cancelled because commits wait.
+    pub(crate) fn compact(&self, kind: TreeKind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
-        // One merge finds the garbage in files of values. The next ones remove it, a part at a time.
+        // The first merge only finds the garbage in value files. The following ones remove it, a part at a time.
         loop {
             let space = self.fit_into(space) / 2;
-            tree.brake.may_wait.store(true, Relaxed);
+            tree.control.may_wait.store(true, Relaxed);
             let merged = merge_wholly(tree, space);
-            tree.brake.may_wait.store(false, Relaxed);
+            tree.control.may_wait.store(false, Relaxed);
             if !merged? {
                 return Ok(false);
             }
             if tree.read().tree.stale_blob_bytes() > 0 {
-                // This level is empty. Any merge removes the files that are all garbage.
+                // Level 1 is empty, but any merge deletes the value files that hold only garbage.
                 merge_by(tree, |tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST))?;
             }
             let values = tree.read().tree.stale_blob_bytes();
             if values_before.replace(values).is_some_and(|before| values >= before) {
-                lock(&tree.survey).values_left = values;
+                lock(&tree.estimate).values_left = values;
                 return Ok(true);
             }
-            // Merges that are due come first. What is left is found again.
+            // Merges that are due take precedence. A later check finds the remaining garbage again.
             if !self.garbage(kind).is_worth_a_merge() || tree.read().unmerged > 0 {
                 return Ok(true);
             }
@@ -127,33 +126,34 @@ impl Tables {
 }
 
 fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
-    // Not the list of tables itself: the merge would wait for it to be let go.
+    // Keep only the tree, not the snapshot: the merge waits until the old snapshot has been dropped.
     let index = tree.read().tree.clone();
-    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.brake))?;
+    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.control))?;
     drop(index);
     let table_bytes = tree.table_bytes();
     Ok(fits && merge_by(tree, |tree| tree.major_compact(table_bytes, NEWEST))?)
 }
 
-fn survey(tree: &Tree, until: Instant) -> bool {
+fn update_estimate(tree: &Tree, until: Instant) -> bool {
     loop {
-        // A flush waits for the list of tables to be let go, so it is held for one look-up at a time.
+        // A flush waits until the old snapshot has been dropped, so a snapshot is held for only one look-up at a time.
         let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flat_map(|run| run.to_vec()));
-        let mut survey = lock(&tree.survey);
-        survey
+        let mut estimate = lock(&tree.estimate);
+        estimate
             .replaced
             .retain(|id, _| tables.iter().any(|table| table.id() == *id));
-        let Some(table) = tables.iter().find(|table| !survey.replaced.contains_key(&table.id())) else {
+        let Some(table) = tables.iter().find(|table| !estimate.replaced.contains_key(&table.id())) else {
             return true;
         };
         if Instant::now() >= until {
             return false;
         }
-        survey.replaced.insert(table.id(), replaced_by(tree, table));
+        estimate.replaced.insert(table.id(), replaced_by(tree, table));
     }
 }
 
-/// What can't be read counts as nothing. It is for merges and the scrub to report.
+/// Estimates from a sample how many bytes a table replaces in older ones. Read errors count as no garbage; merges and
+/// the scrub report them.
 fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
     let sample = guard(|| table.sample(SAMPLE_BLOCKS, SAMPLE_NAMES)).unwrap_or_default();
     let replaced = sample.into_iter().map(|(name, weight)| {
@@ -164,11 +164,11 @@ fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
     replaced.sum::<f64>() as u64
 }
 
-/// What the newest record of a name takes, in the runs from this one on.
-fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
+/// The size of a name's newest record, in the runs from `first_run` on.
+fn stored_bytes(current: &TreeSnapshot, first_run: usize, name: &[u8]) -> u64 {
     let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
     found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
-        let separated = values::place_of(&found).map_or(0, |place| place.bytes);
+        let separated = blob_pointer::pointer_of(&found).map_or(0, |pointer| pointer.bytes);
         ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
     })
 }
@@ -176,12 +176,19 @@ fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use tempfile::TempDir;
 
     use super::*;
-    use crate::shared::tests::new_log;
-    use crate::tables::RUNS_MAX;
+    use crate::base::testing::directory;
+    use crate::tables::tree::RUNS_MAX;
 
-    /// Values can't be compressed. A length of 0 removes.
+    fn new_tables() -> (TempDir, Tables) {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        (dir, tables)
+    }
+
+    /// Flushes incompressible values of this length. A length of 0 removes the names.
     fn write(tables: &Tables, numbers: impl Iterator<Item = u32>, length: usize) {
         let items = numbers.map(|number| {
             let mut stored = vec![0; length];
@@ -193,21 +200,21 @@ mod tests {
     }
 
     fn is_worth_a_merge(tables: &Tables) -> bool {
-        while !tables.survey() {}
-        tables.garbage(Kind::Records).is_worth_a_merge()
+        while !tables.estimate_garbage() {}
+        tables.garbage(TreeKind::Records).is_worth_a_merge()
     }
 
     #[test]
     fn tables_are_written_anew_only_for_a_fifth_of_garbage_and_only_once() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..40_000, 1_000);
         write(tables, 0..5_000, 0);
         assert!(!is_worth_a_merge(tables), "more than the least, and an eighth");
         write(tables, 5_000..12_000, 1);
         assert!(is_worth_a_merge(tables));
-        assert!(!tables.compact(Kind::Records, 1 << 20).expect("no space"));
-        assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+        assert!(!tables.compact(TreeKind::Records, 1 << 20).expect("no space"));
+        assert!(tables.compact(TreeKind::Records, 1 << 30).expect("merged"));
         assert!(!is_worth_a_merge(tables) && tables.disk_bytes() < 30 << 20);
         assert!((0..40_000_u32).all(|at| {
             tables
@@ -218,13 +225,13 @@ mod tests {
 
     #[test]
     fn files_of_values_shrink_once_a_quarter_is_garbage_and_less_asks_for_no_merge_again() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..400, 100_000);
         for (replaced, left_mb) in [(0..80, 40), (80..200, 20), (200..400, 0)] {
             write(tables, replaced, 1);
             assert!(is_worth_a_merge(tables));
-            assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+            assert!(tables.compact(TreeKind::Records, 1 << 30).expect("merged"));
             assert!(!is_worth_a_merge(tables));
             assert_eq!(tables.disk_bytes() / 1_000_000, left_mb);
         }
@@ -232,16 +239,16 @@ mod tests {
 
     #[test]
     fn a_merge_for_garbage_gives_way_when_commits_wait() {
-        let (_dir, shared, _writer) = new_log();
-        (0..RUNS_MAX).for_each(|_| write(&shared.tables, 0..2, 1));
-        assert!(!shared.tables.compact(Kind::Records, 1 << 30).expect("stopped"));
-        assert!(shared.tables.merge().expect("merged"));
+        let (_dir, tables) = new_tables();
+        (0..RUNS_MAX).for_each(|_| write(&tables, 0..2, 1));
+        assert!(!tables.compact(TreeKind::Records, 1 << 30).expect("stopped"));
+        assert!(tables.merge().expect("merged"));
     }
 
     #[test]
     fn names_that_no_table_holds_leave_no_tombstones() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_dir, tables) = new_tables();
+        let tables = &tables;
         write(tables, 0..1_000, 1);
         write(tables, 0..50_000, 0);
         let tombstones = tables.records.read().tree.tombstone_count();

@@ -1,6 +1,6 @@
 //! Look-ups of one name in one table. `lsm-tree` parses the blocks, but this module fetches them, for three reasons: a
-//! look-up must be able to give up instead of waiting for the disk; it must cause no read-ahead; and the blocks of
-//! records, of which a random read needs a thirtieth, must not push filters and indexes out of the block cache.
+//! look-up must be able to fail instead of waiting for the disk; it must cause no read-ahead; and data blocks, of which
+//! a random read needs only a thirtieth, must not push filters and indexes out of the block cache.
 //!
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
@@ -10,7 +10,8 @@
 use std::fs::File;
 use std::io::ErrorKind;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use itertools::Itertools;
@@ -19,40 +20,44 @@ use lsm_tree::table::block::decoder::ParsedItem;
 use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
 use lsm_tree::{
-    AbstractTree, AnyTree, CompressionType, DescriptorTable, Error, GlobalTableId, InternalValue, Result, Slice, Table,
+    AbstractTree, AnyTree, CompressionType, DescriptorTable, Error, GlobalTableId, InternalValue, Result, SeqNo, Slice,
+    Table,
 };
 
-use super::NEWEST;
-use super::filter::ResidentFilter;
-use crate::page_cache::{self, Wait};
+use crate::disk::page_cache::{self, Wait};
+use crate::tables::filter::ResidentFilter;
 
-/// `lsm-tree` keeps the top of each index in memory and does not show it, so this module has a copy. A table whose top
-/// is longer than this, as with very long names, is left to `lsm-tree`.
+/// The sequence number for all reads and merges: reads see the newest version of a name, and merges drop all older
+/// ones. A scan keeps its view by holding the files instead.
+pub(super) const NEWEST: SeqNo = SeqNo::MAX;
+/// `lsm-tree` keeps the top of each index in memory but does not expose it, so this module has a copy. If a top is
+/// larger than this, as with very long names, `lsm-tree` does the table's look-ups instead.
 const TOP_BYTES_MAX: usize = 128 << 10;
-/// After so many look-ups in a row have found their names, the filter is skipped until one does not. Reads of keys that
-/// exist then need no filters of the last level, which are nine tenths of all.
-const SURE_AFTER: u32 = 16;
+/// After this many look-ups in a row have found their names, the filter is skipped until one does not. Reads of
+/// existing keys then need no filters of the last level, which are nine tenths of all filters.
+pub(super) const SURE_AFTER: u32 = 16;
 
-/// A table, and what its look-ups keep.
+/// A table, with the state that its look-ups keep.
 pub(super) struct TableReader {
     table: Table,
     /// The table's key in the block cache.
     id: GlobalTableId,
     /// The open files of the whole tree.
     handles: Arc<DescriptorTable>,
-    /// Its key among them. Scans need read-ahead, so they have another handle, under `id`.
+    /// The key of the look-ups' own file handle in `handles`. Scans need read-ahead, so they use another handle, under
+    /// `id`.
     handle_id: GlobalTableId,
-    /// Its filter stays in memory, outside the block cache.
+    /// Whether the table's filter stays in memory, outside the block cache.
     pub keeps_filter: bool,
     /// Read by the first look-up.
     tops: OnceLock<Tops>,
     /// The offset of the data block that was last read from the file.
     last_read: AtomicU64,
-    /// Up to [`SURE_AFTER`].
+    /// How many look-ups in a row have found their names, up to [`SURE_AFTER`].
     found_in_a_row: AtomicU32,
 }
 
-/// The lists of a table's index blocks and filter blocks.
+/// The upper levels of a table's index and filter: the lists of their blocks.
 struct Tops {
     index: IndexBlock,
     /// `None` if the filter is one block.
@@ -75,19 +80,19 @@ impl TableReader {
         }
     }
 
-    /// What stays in memory of its filter and index, about.
+    /// Roughly how much of the table's filter and index stays in memory.
     pub(crate) fn pinned_bytes(&self) -> u64 {
         let tops = self.pinned_block_index_size() + self.regions.filter_tli.map_or(0, |top| top.size() as usize);
         let copies = if self.has_short_top() { 2 } else { 1 };
         (self.pinned_filter_size() + copies * tops) as u64 + self.kept_filter_bytes()
     }
 
-    /// The part of that which it could do without.
+    /// The part of [`Self::pinned_bytes`] that is the resident filter, which could be left to the block cache.
     pub(crate) fn kept_filter_bytes(&self) -> u64 {
         u64::from(self.keeps_filter) * ResidentFilter::bytes_of(self)
     }
 
-    /// The entry of a name; `hash` is the name's, for filters.
+    /// Looks up a name. `hash` is the name's hash for Bloom filters.
     pub(crate) fn find(&self, name: &[u8], hash: u64, wait: Wait) -> Result<Option<InternalValue>> {
         if !self.has_short_top() {
             wait.allow_unknown()?;
@@ -111,7 +116,7 @@ impl TableReader {
         Ok(found)
     }
 
-    /// Has the disk begin to read the block that may hold a name; false if there is none.
+    /// Prefetches the data block that may hold a name into the page cache. False if there is no such block.
     pub(crate) fn fetch(&self, name: &[u8], hash: u64) -> Result<bool> {
         let is_sure = self.found_in_a_row.load(Relaxed) >= SURE_AFTER;
         if !self.has_short_top() || !is_sure && !self.may_hold(name, hash, Wait::Never)? {
@@ -147,7 +152,7 @@ impl TableReader {
         Ok(block_with(&index, name))
     }
 
-    fn may_hold(&self, name: &[u8], hash: u64, wait: Wait) -> Result<bool> {
+    pub(super) fn may_hold(&self, name: &[u8], hash: u64, wait: Wait) -> Result<bool> {
         if let Some(filter) = &self.pinned_filter_block {
             return filter.maybe_contains_hash(hash);
         }
@@ -237,7 +242,8 @@ impl TableReader {
         Ok(block)
     }
 
-    /// A data block is cached only when it is read twice in a row: repair and tombstone GC look up names in order.
+    /// Reads a data block. It is cached only when it is read twice in a row, as by repair and tombstone GC, which look
+    /// up names in order.
     fn data(&self, handle: BlockHandle, wait: Wait) -> Result<Block> {
         if let Some(block) = self.cache.get_block(self.id, handle.offset()) {
             return Ok(block);
@@ -269,7 +275,7 @@ impl Deref for TableReader {
 }
 
 impl Drop for TableReader {
-    /// An open handle would keep a deleted file's space.
+    /// Closes the file, since an open handle would keep a deleted file's space in use.
     fn drop(&mut self) {
         self.handles.remove_for_table(&self.handle_id);
     }
@@ -286,168 +292,4 @@ fn block_with(list: &IndexBlock, name: &[u8]) -> Option<BlockHandle> {
         return None;
     }
     blocks.next().map(|block| BlockHandle::new(block.offset, block.size))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::FileExt;
-
-    use bytes::Bytes;
-    use lsm_tree::compaction::PullDown;
-    use lsm_tree::table::filter::standard_bloom::Builder;
-
-    use super::*;
-    use crate::shared::tests::directory;
-    use crate::tables::{Tables, merge};
-
-    const NAMES: u32 = 40_000;
-
-    /// Even numbers, with values of a hundred bytes.
-    fn write(tables: &Tables) {
-        let item = |number: u32| Ok((name(2 * number), Some(name(number).repeat(25).into())));
-        tables.flush((0..NAMES).map(item)).expect("flushed");
-    }
-
-    fn name(number: u32) -> Bytes {
-        Bytes::copy_from_slice(&number.to_be_bytes())
-    }
-
-    fn cached_bytes(tables: &Tables) -> u64 {
-        tables.records.read().tree.tree_config().cache.size()
-    }
-
-    /// Unmerged tables have a resident filter, merged ones one in pieces, and a moved one loses its own at a restart.
-    #[test]
-    fn every_name_is_found_and_no_other_whatever_filter_a_table_has() {
-        let dir = directory();
-        let open = || Tables::open(dir.path(), 1 << 20).expect("sound");
-        let check = |tables: &Tables| {
-            for number in 0..=2 * NAMES {
-                let is_there = number % 2 == 0 && number < 2 * NAMES;
-                let expected = is_there.then(|| name(number / 2).repeat(25).into());
-                assert_eq!(tables.get(&name(number), Wait::Always), Ok(expected), "{number}");
-            }
-        };
-        let tables = open();
-        write(&tables);
-        check(&tables);
-        assert!(tables.merge().expect("moved"));
-        drop(tables);
-        let tables = open();
-        check(&tables);
-        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-        check(&tables);
-        tables.keep_filters_within(0);
-        tables.fit_indexes();
-        check(&tables);
-    }
-
-    /// Half of the names begin alike, as those of one large collection do.
-    #[test]
-    fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_is_wanted() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
-        let name = |number: u32| match number < NAMES {
-            true => name(number),
-            false => Bytes::from([&[7; 20][..], &name(number)].concat()),
-        };
-        let items = (0..2 * NAMES)
-            .step_by(2)
-            .map(|number| Ok((name(number), Some("1".into()))));
-        tables.flush(items).expect("flushed");
-        assert!(merge(&tables.records, PullDown(0, 5)).expect("merged"));
-        assert!(merge(&tables.records, PullDown(5, 6)).expect("merged"));
-        let passing = |first| {
-            let table = Arc::clone(&tables.records.read().runs[0][0]);
-            let names = (first..2 * NAMES).step_by(2).map(name);
-            let passes = |name: &Bytes| {
-                table
-                    .may_hold(name, Builder::get_hash(name), Wait::Always)
-                    .expect("sound")
-            };
-            names.filter(passes).count() as u32
-        };
-        let (cached, pinned) = (cached_bytes(&tables), tables.pinned_bytes());
-        assert_eq!(passing(0), NAMES);
-        assert!(passing(1) < NAMES / 50);
-        assert_eq!(cached_bytes(&tables), cached);
-
-        tables.keep_filters_within(0);
-        tables.fit_indexes();
-        assert!(tables.pinned_bytes() < pinned - u64::from(NAMES));
-        assert_eq!(passing(0), NAMES);
-        assert!(cached_bytes(&tables) > cached + u64::from(NAMES));
-    }
-
-    #[test]
-    fn random_reads_leave_the_block_cache_to_filters_and_indexes_and_reads_in_order_use_it() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
-        write(&tables);
-        let read = |number| assert!(tables.get(&name(2 * number), Wait::Always).expect("sound").is_some());
-        (0..NAMES).for_each(|step| read(step * 7_919 % NAMES));
-        assert!(cached_bytes(&tables) < 100_000, "{} of 4 MB", cached_bytes(&tables));
-        (0..NAMES).for_each(read);
-        assert!(cached_bytes(&tables) > 4_000_000);
-    }
-
-    #[test]
-    fn a_sample_stands_for_all_entries_though_some_blocks_hold_many_more_than_others() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        let item = |number: u32| {
-            Ok((
-                name(number),
-                Some(vec![1; if number < NAMES / 2 { 30 } else { 300 }].into()),
-            ))
-        };
-        tables.flush((0..NAMES).map(item)).expect("flushed");
-        let sample = tables.records.read().runs[0][0].sample(128, 1_024).expect("sound");
-        let (short, long): (Vec<_>, Vec<_>) = sample.iter().partition(|(of, _)| of[..] < name(NAMES / 2)[..]);
-        for half in [short, long] {
-            let entries: f64 = half.iter().map(|(_, weight)| weight).sum();
-            assert!((17_000.0..23_000.0).contains(&entries), "{entries}");
-        }
-        assert!(sample.len() <= 1_024 + 128);
-    }
-
-    /// Otherwise a salvage would lose the sound records of older tables.
-    #[test]
-    fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        let older = std::iter::once(Ok((name(1), Some(name(1)))));
-        tables.flush(older).expect("flushed");
-        write(&tables);
-        let file = File::options().write(true).open(&tables.files()[&1].path);
-        file.and_then(|file| file.write_all_at(b"damage", 100))
-            .expect("writable");
-        for number in 1..=SURE_AFTER {
-            assert!(
-                tables
-                    .get(&name(1_000 * number), Wait::Always)
-                    .expect("sound")
-                    .is_some()
-            );
-        }
-        assert!(tables.get(&name(2), Wait::Always).is_err());
-        assert_eq!(tables.get(&name(1), Wait::Always), Ok(Some(name(1))));
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_replaced_table_stays_open_no_longer() {
-        let dir = directory();
-        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        write(&tables);
-        assert!(tables.get(&name(2), Wait::Always).expect("sound").is_some());
-        let open_tables = || {
-            let handles = std::fs::read_dir("/proc/self/fd").expect("readable").flatten();
-            let files = handles.filter_map(|handle| std::fs::read_link(handle.path()).ok());
-            files.filter(|file| file.starts_with(dir.path())).count()
-        };
-        assert_eq!(open_tables(), 1);
-        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-        assert_eq!(open_tables(), 0);
-    }
 }

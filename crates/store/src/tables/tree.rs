@@ -4,6 +4,7 @@
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
 //! Reads continue meanwhile, on the files that they know.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::{Relaxed, Release};
@@ -20,64 +21,84 @@ use lsm_tree::{
     SequenceNumberCounter, Table, TableId,
 };
 
-use super::brake::Brake;
-use super::error::guard;
-use super::files::numbers_in;
-use super::garbage::Survey;
-use super::levels::TableSizes;
-use super::links::Links;
-use super::manifest::{self, BEFORE, CURRENT};
-use super::runs::Current;
-use super::space::Reclaimed;
-use super::{NEWEST, RUNS_MAX, trash};
-use crate::error::is_for_want_of_space;
-use crate::read_errors::ReadErrors;
-use crate::shared::lock;
+use crate::base::lock::lock;
+use crate::disk::errors::is_out_of_resources;
+use crate::disk::read_errors::ReadErrors;
+use crate::tables::blob_links::BlobLinks;
+use crate::tables::error::guard;
+use crate::tables::folders::numbers_in;
+use crate::tables::lookup::NEWEST;
+use crate::tables::manifest::{self, BEFORE, CURRENT, ListedTable};
+use crate::tables::merge_control::MergeControl;
+use crate::tables::runs::TreeSnapshot;
+use crate::tables::table_sizes::TableSizes;
+use crate::tables::trash;
 
-/// Values from here on are kept outside the tables, so that compactions don't copy them.
+/// Values of at least this size are kept outside the tables, so that compactions don't copy them.
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
+/// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
+pub(crate) const RUNS_MAX: usize = 26;
 /// With more unmerged runs, merges take no rests.
 const RESTING_RUNS_MAX: usize = 6;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
+/// What is known of a tree's garbage.
+#[derive(Default)]
+pub(super) struct GarbageEstimate {
+    /// How many bytes each table replaces in older ones. The estimate is kept until the table itself is merged.
+    pub replaced: BTreeMap<TableId, u64>,
+    /// Garbage in value files that merges have left, because it is too small a part of each file.
+    pub values_left: u64,
+}
+
+/// The state of a tree when its space was last reclaimed, by which a repetition without effect is avoided.
+#[derive(Clone, Copy)]
+pub(super) struct Reclaimed {
+    /// The garbage in value files. One merge finds such garbage, and only the next one removes it.
+    pub stale_blob_bytes: u64,
+    /// [`Tree::move_parts`] at that time.
+    pub move_parts: u64,
+    pub was_merged_wholly: bool,
+}
+
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
-    /// Is given `parts` and `block_bytes`.
+    /// Opens the tree of `lsm-tree`, given `move_parts` and `block_bytes`.
     open: Box<dyn Fn(u64, u32) -> io::Result<AnyTree> + Send + Sync>,
-    /// Each flush takes a number: of two states of a name, the one with the higher number counts.
+    /// Each flush takes a sequence number from here. Of two versions of a name, the one with the higher number wins.
     pub numbers: SequenceNumberCounter,
-    pub brake: Brake,
-    current: RwLock<Arc<Current>>,
-    /// Counted up after `current` is replaced.
+    pub control: MergeControl,
+    current: RwLock<Arc<TreeSnapshot>>,
+    /// Incremented after each replacement of `current`.
     pub changes: AtomicU64,
-    /// Each scan holds a clone.
+    /// Each scan holds a clone of this `Arc`, so its reference count tells whether scans are running.
     pub scans: Mutex<Arc<()>>,
-    /// Some scans may have begun before the tree was opened anew, and so may read files that it has deleted.
+    /// Some scans may have begun before the tree was reopened, and so may be reading files that it has deleted.
     has_earlier_scans: AtomicBool,
     /// The last try to empty the trash has failed.
     pub is_trash_stuck: AtomicBool,
     /// Held while `current` is replaced.
-    looking: Mutex<()>,
-    /// Held by whoever merges, or must not meet a merge.
+    publishing: Mutex<()>,
+    /// Held during a merge, and by work that must not run beside one.
     pub merging: Mutex<()>,
-    /// Held by whoever writes tables. Whoever opens the tree anew is alone.
+    /// Held shared while tables are written, and exclusively while the tree is reopened.
     writing: RwLock<()>,
     must_reopen: AtomicBool,
-    /// The highest number of a file with separated values that was ever there when the tree was opened anew.
+    /// The highest number of a value file that any reopening of the tree has seen.
     last_blobs: AtomicU64,
     /// Of the value files that are worth rewriting, a merge takes one in this many.
-    pub parts: AtomicU64,
+    pub move_parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
     pub table_sizes: TableSizes,
     /// How much of the filters of merged tables may stay in memory, from the next change on.
     pub filter_bytes_max: AtomicU64,
-    /// `None` after a flush.
+    /// The tree's state when its space was last reclaimed; `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
-    pub survey: Mutex<Survey>,
-    pub links: Mutex<Links>,
+    pub estimate: Mutex<GarbageEstimate>,
+    pub links: Mutex<BlobLinks>,
     errors: Arc<ReadErrors>,
 }
 
@@ -95,8 +116,8 @@ impl Tree {
         }
         trash::remove(dir);
         let numbers = SequenceNumberCounter::default();
-        let brake = Brake::default();
-        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
+        let control = MergeControl::default();
+        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(control.clone()));
         let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
@@ -104,44 +125,44 @@ impl Tree {
         };
         let tree = open(1, BLOCK_BYTES)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        let mut links = Links::default();
+        let mut links = BlobLinks::default();
         links.follow(tree.current_version().iter_tables());
         Ok(Self {
             dir: tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
-            brake,
-            current: RwLock::new(Current::new(tree, None, filter_bytes_max, errors)),
+            control,
+            current: RwLock::new(TreeSnapshot::new(tree, None, filter_bytes_max, errors)),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
             has_earlier_scans: AtomicBool::new(false),
             is_trash_stuck: AtomicBool::new(false),
-            looking: Mutex::default(),
+            publishing: Mutex::default(),
             merging: Mutex::default(),
             writing: RwLock::default(),
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
-            parts: AtomicU64::new(1),
+            move_parts: AtomicU64::new(1),
             block_bytes: AtomicU32::new(BLOCK_BYTES),
             table_sizes: TableSizes::default(),
             filter_bytes_max: AtomicU64::new(filter_bytes_max),
             reclaimed: Mutex::default(),
-            survey: Mutex::default(),
+            estimate: Mutex::default(),
             links: Mutex::new(links),
             errors: Arc::clone(errors),
         })
     }
 
-    /// Its tables as they are now.
-    pub(crate) fn read(&self) -> Arc<Current> {
+    /// A snapshot of the current tables.
+    pub(crate) fn read(&self) -> Arc<TreeSnapshot> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Values are moved in at least this many parts from now on. That reopens the tree, so small changes are ignored.
+    /// Sets `move_parts` to at least `parts`. That reopens the tree, so a small decrease is ignored.
     pub(crate) fn move_values_in(&self, parts: f64) {
-        let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
+        let (before, now) = (self.move_parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
-            self.reconfigure(|| self.parts.store(now, Relaxed));
+            self.reconfigure(|| self.move_parts.store(now, Relaxed));
         }
     }
 
@@ -151,9 +172,9 @@ impl Tree {
 
     /// Ends the merge that is under way. No other begins while the guard is held.
     pub(crate) fn stop_merge(&self) -> MutexGuard<'_, ()> {
-        self.brake.must_stop.store(true, Relaxed);
+        self.control.must_stop.store(true, Relaxed);
         let no_merge = lock(&self.merging);
-        self.brake.must_stop.store(false, Relaxed);
+        self.control.must_stop.store(false, Relaxed);
         no_merge
     }
 
@@ -164,9 +185,9 @@ impl Tree {
         }
     }
 
-    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and
-    /// when it merges. So the thread that merges calls this, and waits for them. It must hold no lock, since a scan may
-    /// wait behind a discard.
+    /// Changes the configuration, which needs a reopening. The reopened tree knows nothing of earlier scans, and would
+    /// delete their files, both when it opens and when it merges. So only the merger calls this, and it waits for those
+    /// scans. It must hold no lock, since a scan may wait behind a discard.
     fn reconfigure(&self, change: impl FnOnce()) {
         let begun_scans = || std::mem::take(&mut *lock(&self.scans));
         drop_last(begun_scans());
@@ -178,33 +199,34 @@ impl Tree {
     }
 
     fn changed(&self, tree: AnyTree) {
-        // A flush and a merge may end together. The older list of tables must not replace the newer one.
-        let alone = lock(&self.looking);
-        let now = Current::new(
+        // A flush and a merge may end together. The older snapshot must not replace the newer one.
+        let alone = lock(&self.publishing);
+        let now = TreeSnapshot::new(
             tree,
             Some(&self.read()),
             self.filter_bytes_max.load(Relaxed),
             &self.errors,
         );
         lock(&self.links).follow(now.tables());
-        self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
-        self.brake.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
+        self.control.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
+        self.control.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         self.changes.fetch_add(1, Release);
         trash::add_replaced(&self.dir, &before, &self.read());
         drop(alone);
-        // The last owner of the old list deletes the replaced files. That may take long, so it must not be a reader.
+        // The last owner of the old snapshot deletes the replaced files. That may take long, so wait until it is this
+        // thread and not a reader.
         drop_last(before);
     }
 
-    /// Frees the space of replaced files that nobody reads any more: gradually, while merges may rest and nobody waits.
+    /// Frees the space of replaced files that nobody reads any more. It does so gradually while merges may rest.
     pub(crate) fn empty_trash(&self) {
         let _no_reopening = self.writing.read().unwrap_or_else(PoisonError::into_inner);
         if Arc::strong_count(&lock(&self.scans)) == 1 {
             self.has_earlier_scans.store(false, Relaxed);
         }
         let may_shrink = || !self.has_earlier_scans.load(Relaxed) && !self.must_reopen.load(Relaxed);
-        let is_gradual = || may_shrink() && self.brake.may_rest() && !self.brake.is_on();
+        let is_gradual = || may_shrink() && self.control.may_rest() && !self.control.must_end();
         let emptied = trash::empty(&self.dir, is_gradual);
         let was_stuck = self.is_trash_stuck.swap(emptied.is_err(), Relaxed);
         if let (Err(error), false) = (emptied, was_stuck) {
@@ -212,7 +234,8 @@ impl Tree {
         }
     }
 
-    /// Writes tables.
+    /// Runs `work`, which changes the tables, and publishes a new snapshot. If an earlier change has failed, the tree
+    /// is reopened first.
     pub(crate) fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
         let _writing = loop {
             let writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
@@ -223,14 +246,14 @@ impl Tree {
             let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
-                    Err(error) if is_for_want_of_space(&error) => return Err(error),
-                    // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the
-                    // manifest.
+                    Err(error) if is_out_of_resources(&error) => return Err(error),
+                    // A damaged table may keep the tree from opening. The tree in memory is then used, if it matches
+                    // the manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
                 }
                 self.must_reopen.store(false, Relaxed);
-                self.brake.must_stop.store(false, Relaxed);
+                self.control.must_stop.store(false, Relaxed);
             }
         };
         let tree = self.read().tree.clone();
@@ -243,14 +266,14 @@ impl Tree {
             self.changed(tree);
         } else {
             self.must_reopen.store(true, Relaxed);
-            self.brake.must_stop.store(true, Relaxed);
+            self.control.must_stop.store(true, Relaxed);
         }
         done
     }
 
-    /// Puts a new table in the place of `old`, and deletes that. `write` makes it, given its path and number; it must
-    /// have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and the tree
-    /// reopened. A scan that is under way may fail.
+    /// Puts a new table in the place of `old`, and deletes `old`. `write` creates the new table, given its path and
+    /// number; it must have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and
+    /// the tree reopened. A running scan may fail.
     pub(crate) fn replace_table(
         &self,
         old: &Table,
@@ -263,10 +286,14 @@ impl Tree {
         // Whatever fails from here on, the next write reopens the tree, which removes the file that is not listed.
         self.must_reopen.store(true, Relaxed);
         let sum = write(&path, id)?;
-        manifest::write_next(&self.dir, number, (old.id(), old.checksum()), (id, sum))?;
+        let old = ListedTable {
+            id: old.id(),
+            sum: old.checksum(),
+        };
+        manifest::write_next(&self.dir, number, old, ListedTable { id, sum })?;
         if let Err(error) = manifest::switch_to(&self.dir, number + 1).and_then(|()| self.reopen()) {
-            // A tree that does not open can go on only with the manifest that it knows. `lsm-tree` deletes that one
-            // before it deletes the old table, and then this fails.
+            // If the tree does not reopen, the one in memory can continue only with its own manifest, so switch back.
+            // If `lsm-tree` has already deleted the old table, it has deleted that manifest first, and this fails.
             let _ = manifest::switch_to(&self.dir, number);
             return Err(error);
         }
@@ -282,21 +309,21 @@ impl Tree {
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
-        let tree = (self.open)(self.parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
+        let tree = (self.open)(self.move_parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
         while tree.next_table_id() < last_table {
             tree.get_next_table_id();
         }
         let version = tree.current_version();
         let known = version.blob_files.list_ids().max();
         for _ in known.map_or(0, |known| known + 1)..=last_blobs {
-            // Takes a number for a file that it then does not need.
+            // An empty flush uses up the next number for a value file, and writes nothing.
             guard(|| tree.flush_to_tables(std::iter::empty()))?;
         }
         self.changed(tree);
         Ok(())
     }
 
-    /// A small file that is always there.
+    /// A small file that always exists. Reading it shows whether the disk works at all.
     pub(crate) fn control_file(&self) -> PathBuf {
         self.dir.join(CURRENT)
     }
@@ -312,16 +339,16 @@ impl Tree {
     }
 }
 
-/// Waits until nobody else holds it.
+/// Waits until no other thread holds the `Arc`, and drops it.
 fn drop_last<T>(held: Arc<T>) {
     while Arc::strong_count(&held) > 1 {
         std::thread::sleep(Duration::from_micros(100));
     }
 }
 
-/// When tables are dropped, the manifest goes on counting the garbage of their files of values. A tree that is opened
-/// anew gives these numbers to new files, which would seem dead and be deleted. So the counts go before any file is
-/// written.
+/// When tables are dropped, the manifest keeps counting the garbage of their deleted value files. A reopened tree gives
+/// those numbers to new files, which would seem to be all garbage and be deleted. So the counts are removed before any
+/// file is written.
 fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
     let version = tree.current_version();
     let mut gone = version.gc_stats().clone();
@@ -329,7 +356,7 @@ fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
     if gone.is_empty() {
         return Ok(());
     }
-    // Whenever `lsm-tree` is told of garbage, it forgets that of files which it does not have.
+    // Whenever `lsm-tree` is told of garbage, it drops the counts of the files that it no longer has.
     tree.register_tables(&[], None, Some(gone), &[], NEWEST)
 }
 
@@ -342,7 +369,7 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
     let separation = KvSeparationOptions::default()
         .separation_threshold(SEPARATED_BYTES_MIN)
         .compression(CompressionType::Lz4)
-        // A file is worth writing anew once a quarter of it is garbage. The oldest ones come first.
+        // A file is worth rewriting once a quarter of it is garbage. The oldest ones come first.
         .age_cutoff(1.0 / parts as f32);
     let first = FilterPolicyEntry::Bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001));
     let others = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
@@ -350,10 +377,12 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files_max))))
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
         .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-        // In pieces, of which only a list stays in memory. A whole index of long names takes half as much as they do.
+        // Indexes are partitioned, and only their tops stay in memory. A whole index of long names would take half as
+        // much memory as the names.
         .index_block_partitioning_policy(PartitioningPolicy::all(true))
         .index_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-        // The filters of unmerged tables stay in memory. The others must fit into the cache of blocks.
+        // The filters of level 0 stay in memory whole. The others are partitioned, so that they fit into the block
+        // cache.
         .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
         .filter_policy(FilterPolicy::new([first, others]))
         .with_kv_separation(Some(separation))

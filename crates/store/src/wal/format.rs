@@ -1,10 +1,10 @@
 //! The write-ahead log's format. All integers are little-endian.
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
-//! segment: | a mark | batches | rubbish or zeros |
+//! segment: | a mark | batches | stale bytes or zeros |
 //! batch:   | CRC32C u32 of the rest | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to 8n bytes |
 //! mark:    a batch without items
-//! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
+//! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored value |
 //! ```
 
 use bytes::{Buf, BufMut};
@@ -13,18 +13,18 @@ use torc_core::model::storage::StoreReply;
 
 /// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log.
 /// It also says how far the log was durable before the batch was written: nothing below that can be torn.
-pub(super) const BATCH_HEAD_BYTES: usize = 24;
+pub(crate) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
-/// Batches begin at multiples of it.
+/// Batches begin at multiples of this offset.
 pub(super) const ALIGNMENT: usize = 8;
-/// A buffer that is used again gives back what one huge commit has added to it.
+/// A reused buffer shrinks to this size, so that one huge commit does not keep its memory in use.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for
 /// batches in them. Without the salt nobody can forge a batch's position or checksum.
 pub(crate) type Salt = u64;
 
-/// A place in the log: the segment's number and an offset in its file.
+/// A position in the log: a segment's number and an offset in its file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Position(u64);
 
@@ -51,15 +51,15 @@ impl Position {
     }
 }
 
-/// Where the stored form of a name is.
+/// Where a name's value lies in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Spot {
+pub(crate) struct Extent {
     pub at: Position,
-    /// 0: the name was removed.
+    /// The value's length; 0 if the name was removed.
     pub bytes: u32,
 }
 
-impl Spot {
+impl Extent {
     pub(crate) fn is_removal(self) -> bool {
         self.bytes == 0
     }
@@ -73,19 +73,19 @@ fn kind_of(stored_bytes: u32) -> u8 {
 /// Commits that are written and synced together.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// Its position in the log.
+    /// The batch's position in the log.
     pub at: Position,
     pub bytes: Vec<u8>,
     /// The tokens to answer, each with its reply on success.
     pub answers: Vec<(Token, StoreReply)>,
-    /// One of the commits asks for it.
+    /// One of the commits must be synced before it is answered.
     pub must_sync: bool,
     /// The next batch goes into the next segment.
     pub ends_segment: bool,
 }
 
 impl Batch {
-    /// An empty batch in the buffers of this one.
+    /// Starts an empty batch that reuses this one's buffers.
     pub(super) fn begin(mut self, at: Position) -> Self {
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
@@ -95,8 +95,8 @@ impl Batch {
         self
     }
 
-    /// Adds a name and what is stored under it, and says where that is.
-    pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
+    /// Adds a name with the value that `encode` appends, and returns where that value lies.
+    pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Extent {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
         self.bytes.extend_from_slice(name);
@@ -107,11 +107,11 @@ impl Batch {
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
         head.put_u32_le(bytes);
-        Spot { at, bytes }
+        Extent { at, bytes }
     }
 
-    /// Adds that nothing is stored under a name any more.
-    pub(crate) fn remove(&mut self, name: &[u8]) -> Spot {
+    /// Adds the removal of a name.
+    pub(crate) fn remove(&mut self, name: &[u8]) -> Extent {
         self.store(name, |_| ())
     }
 
@@ -120,7 +120,7 @@ impl Batch {
     }
 
     /// Fills in the header: its position, how far the log is durable, and the checksum.
-    pub(super) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
+    pub(crate) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
         let bytes = self.bytes.len().next_multiple_of(ALIGNMENT);
         self.bytes.resize(bytes, 0);
         let mut head = &mut self.bytes[4..];
@@ -133,31 +133,50 @@ impl Batch {
     }
 }
 
-/// The items of the batch at `at`, if a complete one that belongs there is there, and how far the log was durable
-/// before it.
-pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
-    let rest = segment.get(at.offset() as usize..)?;
-    let (sum, bytes, durable) = read_head(rest.first_chunk()?, at, salt)?;
-    let items = rest.get(BATCH_HEAD_BYTES..bytes)?;
-    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, durable))
+/// The header of a stored batch.
+pub(super) struct BatchHead {
+    pub sum: u32,
+    /// The length of the whole batch.
+    pub bytes: usize,
+    /// How far the log was durable before the batch was written.
+    pub durable: Position,
 }
 
-/// A batch's checksum, length and `durable`, if its header belongs at `at`.
-pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<(u32, usize, Position)> {
+/// A stored batch whose checksum is right.
+pub(super) struct StoredBatch<'a> {
+    pub items: &'a [u8],
+    /// How far the log was durable before the batch was written.
+    pub durable: Position,
+}
+
+/// Reads the batch at `at`. `None` unless it is complete and was written for that position.
+pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<StoredBatch<'_>> {
+    let rest = segment.get(at.offset() as usize..)?;
+    let BatchHead { sum, bytes, durable } = read_head(rest.first_chunk()?, at, salt)?;
+    let items = rest.get(BATCH_HEAD_BYTES..bytes)?;
+    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some(StoredBatch { items, durable })
+}
+
+/// Decodes a header. `None` unless it was written for the position `at`.
+pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<BatchHead> {
     let mut head = &head[..];
     let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
-    (head.get_u64_le() == at.0 ^ salt).then(|| (sum, bytes, Position(head.get_u64_le())))
+    (head.get_u64_le() == at.0 ^ salt).then(|| BatchHead {
+        sum,
+        bytes,
+        durable: Position(head.get_u64_le()),
+    })
 }
 
-/// Visits the items that end at `end`. `None` if one is malformed.
-pub(super) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
+/// Calls `show` with each item of a batch. `end` is the batch's end in the log. `None` if an item is malformed.
+pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Extent)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
         let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
         let name = items.split_off(..usize::from(name_bytes))?;
         let at = Position(end.0 - items.len() as u64);
         items = items.get(bytes as usize..).filter(|_| kind == kind_of(bytes))?;
-        show(name, Spot { at, bytes });
+        show(name, Extent { at, bytes });
     }
     Some(())
 }

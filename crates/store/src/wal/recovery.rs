@@ -11,20 +11,21 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, read_items};
-use super::{Log, Segment, Spot};
-use crate::directory::open;
-use crate::error::OpenError;
-use crate::memtable::{Memtable, Name};
-use crate::raft_logs::{Groups, is_of_group};
-use crate::unflushed::Part;
+use crate::api::error::OpenError;
+use crate::disk::files::open;
+use crate::wal::format::{ALIGNMENT, BATCH_HEAD_BYTES, Extent, Position, Salt, StoredBatch, read_batch, read_items};
+use crate::wal::log::Log;
+use crate::wal::memtable::{Memtable, Name};
+use crate::wal::raft_items::{RaftItems, is_raft_item, note_durable};
+use crate::wal::segment::Segment;
+use crate::wal::unflushed::IndexedSegment;
 
 pub(crate) struct Recovered {
     pub log: Log,
-    /// The names that each segment wrote last, the oldest segment first.
-    pub segments: Vec<Part>,
-    pub groups: Groups,
-    /// Where the last one ends. The next segment has the next number.
+    /// Each segment with its rebuilt memtable, the oldest first.
+    pub segments: Vec<IndexedSegment>,
+    pub raft_items: RaftItems,
+    /// Where the last segment ends. The next segment gets the following number.
     pub end: Position,
 }
 
@@ -35,8 +36,8 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
-    let (mut segments, mut groups) = (Vec::<Part>::new(), Groups::default());
-    // Where the log ends, and up to where it was on the disk, as far as it is read.
+    let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
+    // Where the part of the log that has been read so far ends, and up to where it says that it was durable.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
     for &number in &numbers {
@@ -52,7 +53,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             if !is_newest || durable > end || number != end.segment() + 1 {
                 return Err(damaged(number, 0, "its beginning makes no sense"));
             }
-            // It was being created when the node stopped, and is created again.
+            // This segment was being created when the node stopped. The writer will create it again.
             break;
         }
         if !is_oldest && number != end.segment() + 1 || is_oldest && found.begin != Position::default() {
@@ -68,34 +69,34 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         }
         let file = open(&path).map_err(OpenError::io(&path))?;
         if is_newest {
-            // After a failed sync the page cache may show what the disk does not hold, so this is rewritten before
-            // anything relies on it.
+            // After a failed sync the page cache may show what the disk does not hold. So the newest segment is
+            // rewritten and synced before anything relies on it.
             let whole = &bytes[..end.offset() as usize];
             let written = file.write_all_at(whole, 0).and_then(|()| file.set_len(end.offset()));
             let written = written.and_then(|()| file.sync_all());
             written.map_err(OpenError::io(&path))?;
         }
-        let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
+        let (segment, memtable) = (Arc::new(Segment::new(number, file)), found.memtable);
         segment.durable_bytes.store(end.offset(), Ordering::Release);
-        groups.note(found.of_groups, &segment);
-        segments.push(Part { segment, names });
+        note_durable(&mut raft_items, found.raft_items, &segment);
+        segments.push(IndexedSegment { segment, memtable });
     }
     let log = Log {
         dir: dir.to_owned(),
         salt,
         directory: File::open(dir).map_err(OpenError::io(dir))?,
-        segments: Mutex::new(segments.iter().map(|part| Arc::clone(&part.segment)).collect()),
+        segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
         spare: Mutex::default(),
     };
     Ok(Recovered {
         log,
         segments,
-        groups,
+        raft_items,
         end,
     })
 }
 
-/// The numbers of the segments in `dir`, in order. Files that were kept for later segments are removed.
+/// The numbers of the segments in `dir`, in order. Spare files are deleted.
 fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
     for entry in std::fs::read_dir(dir)? {
@@ -111,29 +112,29 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
     Ok(numbers)
 }
 
-/// What a segment holds up to the first place where no batch is.
+/// What a segment holds, up to the first offset without a valid batch.
 #[derive(Default)]
-struct Found {
-    names: Memtable,
-    of_groups: Vec<(Name, Spot)>,
-    /// Where the segment before it ended.
+struct SegmentContents {
+    memtable: Memtable,
+    raft_items: Vec<(Name, Extent)>,
+    /// Where the previous segment ended, according to this one's first mark.
     begin: Position,
     end: Position,
-    /// Up to here the log was on the disk, as the last batch says.
+    /// How far the log was durable, according to the last batch.
     durable: Position,
 }
 
-/// `Err`: the offset of a malformed batch with a correct checksum.
-fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
-    let mut found = Found {
+/// Reads a segment's batches. The error is the offset of a batch that has a correct checksum but a malformed item.
+fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64> {
+    let mut found = SegmentContents {
         end: Position::new(number, 0),
-        ..Found::default()
+        ..SegmentContents::default()
     };
-    while let Some((items, durable)) = read_batch(segment, found.end, salt) {
+    while let Some(StoredBatch { items, durable }) = read_batch(segment, found.end, salt) {
         let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
-        let note = |name: &[u8], place| match is_of_group(name) {
-            true => found.of_groups.push((Name::from_slice(name), place)),
-            false => found.names.insert(name, place),
+        let note = |name: &[u8], extent| match is_raft_item(name) {
+            true => found.raft_items.push((Name::from_slice(name), extent)),
+            false => found.memtable.insert(name, extent),
         };
         read_items(items, end, note).ok_or(found.end.offset())?;
         if found.end.offset() == 0 {
@@ -148,5 +149,5 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
 fn last_mark_behind(segment: &[u8], end: Position, salt: Salt) -> Option<Position> {
     let offsets = (end.offset() as usize..segment.len()).step_by(ALIGNMENT);
     let batches = offsets.filter_map(|offset| read_batch(segment, Position::new(end.segment(), offset), salt));
-    batches.map(|(_, durable)| durable).max()
+    batches.map(|batch| batch.durable).max()
 }

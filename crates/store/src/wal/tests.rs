@@ -4,14 +4,15 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::recovery::Recovered;
-use super::{Batch, Position, Segment, recover};
-use crate::error::OpenError;
-use crate::shared::lock;
-use crate::shared::tests::{SALT, directory};
-use crate::unflushed::Part;
+use crate::api::error::OpenError;
+use crate::base::lock::lock;
+use crate::base::testing::{SALT, directory};
+use crate::wal::format::{Batch, Position};
+use crate::wal::recovery::{Recovered, recover};
+use crate::wal::segment::Segment;
+use crate::wal::unflushed::IndexedSegment;
 
-/// A segment of batches, each with one name, and where these begin.
+/// The bytes of a segment whose batches have one name each, and the offsets of these batches.
 struct Written {
     bytes: Vec<u8>,
     begins: Vec<usize>,
@@ -34,7 +35,7 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
     Written { bytes, begins }
 }
 
-/// A log of so many empty segments, each begun by a start.
+/// A log of `count` empty segments, each begun by a start.
 fn log_of(dir: &Path, count: u32) -> Recovered {
     for _ in 0..count {
         let found = recover(dir, SALT).expect("sound");
@@ -45,15 +46,15 @@ fn log_of(dir: &Path, count: u32) -> Recovered {
     recover(dir, SALT).expect("sound")
 }
 
-/// How many names each segment has after a start, if the log is sound.
+/// How many names each segment has after recovery, if that finds no damage.
 fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
     let found = recover(dir, SALT)?;
-    let counts = found.segments.iter().map(|Part { segment, names }| {
+    let counts = found.segments.iter().map(|IndexedSegment { segment, memtable }| {
         let mut expected = 0..;
-        for (name, place) in names.from(&[]) {
+        for (name, extent) in memtable.from(&[]) {
             let number = expected.next().expect("endless");
             let stored = segment
-                .read(place, crate::page_cache::Wait::Always)
+                .read(extent, crate::disk::page_cache::Wait::Always)
                 .expect("readable")
                 .expect("stored");
             assert_eq!((&name[..], &stored[..]), (&[number][..], &[number; 90][..]));
@@ -68,7 +69,7 @@ fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<
     let dir = directory();
     let mut bytes = segment.bytes.clone();
     change(&mut bytes);
-    // What a file that is used again held before.
+    // Append the old contents of a recycled file.
     let rubbish = write(3, Position::default(), 40, 0).bytes;
     bytes.extend_from_slice(&rubbish[bytes.len()..]);
     let first = bytes.iter().zip(&segment.bytes).position(|(now, before)| now != before);
@@ -172,7 +173,7 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
 fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
-    let mut segments: Vec<_> = found.segments.into_iter().map(|part| part.segment).collect();
+    let mut segments: Vec<_> = found.segments.into_iter().map(|indexed| indexed.segment).collect();
     // The system reports a failed write once per handle. A release that used the writer's handle would consume that
     // report, and the writer would acknowledge what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");

@@ -1,4 +1,4 @@
-//! Tests of the scrub on real tables: sound files, flipped bytes anywhere in a table, discarded files.
+//! Tests of the scrub on real tables: intact files, flipped bytes anywhere in a table, discarded files.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::harness::{BUCKET, Dir, PATIENCE, Tested, all_of, damage, key, put, re
 
 const COUNT: u64 = 3_000;
 
-/// Can't be compressed. Every hundredth is long enough to be stored outside the table.
+/// An incompressible value. Every hundredth is long enough to be stored outside the table.
 pub fn value(number: u64) -> Vec<u8> {
     let words = 0..if number.is_multiple_of(100) { 750 } else { 25 };
     let words = words.map(|word| twox_hash::XxHash3_64::oneshot_with_seed(word, &number.to_le_bytes()));
@@ -158,8 +158,8 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
     assert_eq!(tested.ask(scan), StoreReply::Failed(StoreError::Damaged), "no holes");
     let found = scrub(&mut tested, 1 << 20).expect("goes on");
     tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
-    let sound = scrub(&mut tested, 1 << 20).expect("readable");
-    assert_eq!((sound.damaged.len(), sound.corrupt.len()), (0, 0));
+    let intact = scrub(&mut tested, 1 << 20).expect("readable");
+    assert_eq!((intact.damaged.len(), intact.corrupt.len()), (0, 0));
     tested.run(damaged.iter().map(|&number| put(key(number), record(&value(number)))));
     tested.stop().open().holds(0..COUNT, value);
 }

@@ -1,8 +1,13 @@
-//! Feeds that were written under wrong clocks. Times are in seconds, and a right date is `RIGHT` more than the time.
+//! Tests with feeds that were written under wrong clocks. Times are in seconds, and a correct date is the group's time
+//! plus `RIGHT`.
 
-use torc_txn::feed::{Position, put_write};
+use torc_txn::feed::{Position, Record, put_write};
 
-use super::*;
+use crate::format::manifest::SavedMark;
+use crate::restore::until::cut::Cut;
+use crate::restore::until::offsets::Outside;
+use crate::restore::until::split::SplitCut;
+use crate::restore::until::whole::Timeline;
 
 const RIGHT: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;
@@ -25,7 +30,7 @@ fn held(revision: u64, time: u64) -> SavedMark {
     }
 }
 
-/// It deletes an item in this slot.
+/// A record of the feed that deletes an item in this slot.
 fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
     let mut payload = vec![1, 1];
     put_write(&mut payload, &[[0, 1], [0, 0], [0, 0]].concat(), None);
@@ -39,7 +44,7 @@ fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
     }
 }
 
-/// How many changes a restore loads. The first and the last pair of a time and a date are marks.
+/// How many changes a restore loads. Each reading is a time and a date; the first and the last are those of marks.
 fn loaded(readings: &[(u64, u64)], until: u64) -> std::result::Result<usize, Outside> {
     let (first, (end_time, now)) = (mark(0, readings[0].0, readings[0].1), readings[readings.len() - 1]);
     let changes = (1..).zip(&readings[1..readings.len() - 1]);
@@ -107,7 +112,7 @@ fn a_clock_that_is_behind_now_takes_moments_by_the_right_one_and_by_itself() {
 }
 
 #[test]
-fn the_time_of_the_pool_decides_while_its_dates_are_held() {
+fn the_time_of_the_tables_bucket_decides_while_its_dates_are_held() {
     let records = [1, 2, 3].map(|revision| record(revision, 0, 10 * revision, RIGHT + DAY));
     let loaded = [5, 15, 35].map(|time| loaded_of(&held(0, 0), &records, &held(3, 40), RIGHT + time));
     assert_eq!(loaded, [0, 1, 3].map(Ok));

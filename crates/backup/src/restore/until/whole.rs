@@ -1,30 +1,32 @@
-//! The moment in a bucket of one group. Its feed is in the order of time, so a restore stops at one record.
+//! Finds the moment of `--until` in a bucket of one group. Its feed is ordered by time, so a restore stops at one
+//! record.
 //!
-//! The feed falls into *runs* of one offset: a new one begins where the group was down, or a clock has stepped. The
-//! moment is looked up in the run whose dates have it. If there is none, the runs of wrong clocks borrow the offset of
-//! a neighbour.
+//! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a clock has stepped.
+//! The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow the offset
+//! of a neighbour.
 
 use torc_txn::feed::Record;
 
-use super::{JITTER_MS, LATE, Outside, date, offset};
-use crate::clock::SKEW_MS_MAX;
-use crate::manifest::SavedMark;
+use crate::format::manifest::SavedMark;
+use crate::restore::until::offsets::{JITTER_MS, LATE, Outside, date, offset};
+use crate::task::clock::SKEW_MS_MAX;
 
-/// Bounds the memory. The last run takes all later records.
+/// Bounds the memory for runs. Beyond it, all later records join the last run.
 const RUNS_MAX: usize = 1 << 16;
 
 pub(super) struct Timeline {
     until_ms: u64,
     /// Never empty.
     runs: Vec<Run>,
-    /// The feed up to here belongs to the pages.
+    /// The revision of the backup's first mark. The feed up to it only completes the pages, and is always loaded.
     first_revision: u64,
     last_wall_ms: u64,
     /// How far the moment may lie after the last run.
     slack_ms: u64,
 }
 
-/// Records up to `early_to` are loaded, and none from `late_from` on. The group's time decides for those between.
+/// Revisions up to `early_to` are loaded, and none from `late_from` on. For those between, the group's time plus
+/// `offset` decides.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::restore) struct WholeCut {
     until_ms: u64,
@@ -36,8 +38,10 @@ pub(in crate::restore) struct WholeCut {
 /// A record or a mark with a date of its own.
 #[derive(Clone, Copy)]
 struct Reading {
-    /// The last revision that is no later, and the first that is no earlier.
-    revisions: [u64; 2],
+    /// The last revision that is no later than this reading.
+    revision_before: u64,
+    /// The first revision that is no earlier than this reading.
+    revision_after: u64,
     time_ms: u64,
     date_ms: u64,
 }
@@ -45,7 +49,7 @@ struct Reading {
 struct Run {
     first: Reading,
     last: Reading,
-    /// The readings on both sides of the moment.
+    /// The run's last reading up to the moment; `late` is its first reading after the moment.
     early: Option<Reading>,
     late: Option<Reading>,
 }
@@ -53,7 +57,8 @@ struct Run {
 impl Reading {
     fn of_mark(mark: &SavedMark) -> Self {
         Self {
-            revisions: [mark.revision, mark.revision.saturating_add(1)],
+            revision_before: mark.revision,
+            revision_after: mark.revision.saturating_add(1),
             time_ms: mark.time_ms,
             date_ms: mark.date_ms(),
         }
@@ -85,11 +90,12 @@ impl Timeline {
 
     pub(super) fn on_record(&mut self, record: &Record) {
         let revision = record.position.revision;
-        // The pool repeats its last date while the clock is behind that.
+        // A repeated date is no reading: the tables' bucket repeats its last date while the clock is behind that.
         if revision > self.first_revision && record.wall_ms != self.last_wall_ms {
             self.last_wall_ms = record.wall_ms;
             self.add(Reading {
-                revisions: [revision; 2],
+                revision_before: revision,
+                revision_after: revision,
                 time_ms: record.time_ms,
                 date_ms: record.wall_ms,
             });
@@ -101,15 +107,16 @@ impl Timeline {
         self.add(Reading::of_mark(mark));
     }
 
-    /// A mark of this moment. The node that took the request may have a faster clock than the leader.
+    /// Adds a mark that was just taken. The moment may lie a little after it, since the node that took the request may
+    /// have a faster clock than the leader.
     pub(super) fn on_present(&mut self, mark: &SavedMark) {
         self.on_mark(mark);
         self.slack_ms = SKEW_MS_MAX;
     }
 
     fn add(&mut self, reading: Reading) {
-        let goes_on = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
-        if !self.runs.last().is_some_and(goes_on) && self.runs.len() < RUNS_MAX {
+        let is_continued = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
+        if !self.runs.last().is_some_and(is_continued) && self.runs.len() < RUNS_MAX {
             self.runs.push(Run {
                 first: reading,
                 last: reading,
@@ -138,8 +145,8 @@ impl Timeline {
         if let Some(at) = holding.min_by_key(|at| self.runs[*at].offset().abs_diff(latest)) {
             let (run, cut) = (&self.runs[at], self.cut_in(at, self.runs[at].offset()));
             return Ok(WholeCut {
-                early_to: run.early.map_or(cut.early_to, |early| early.revisions[0]),
-                late_from: run.late.map_or(cut.late_from, |late| late.revisions[1]),
+                early_to: run.early.map_or(cut.early_to, |early| early.revision_before),
+                late_from: run.late.map_or(cut.late_from, |late| late.revision_after),
                 ..cut
             });
         }
@@ -153,7 +160,7 @@ impl Timeline {
         }
         // The group was down at the moment.
         let cut = self.cut_in(at, offset(self.until_ms, self.start_ms(at)));
-        let late_from = self.runs[at].first.revisions[1];
+        let late_from = self.runs[at].first.revision_after;
         Ok(WholeCut { late_from, ..cut })
     }
 
@@ -180,13 +187,14 @@ impl Timeline {
     fn cut_in(&self, at: usize, offset: i128) -> WholeCut {
         WholeCut {
             until_ms: self.until_ms,
-            early_to: self.before(at).revisions[0],
-            late_from: self.runs.get(at + 1).map_or(u64::MAX, |next| next.first.revisions[1]),
+            early_to: self.before(at).revision_before,
+            late_from: self.runs.get(at + 1).map_or(u64::MAX, |next| next.first.revision_after),
             offset,
         }
     }
 
-    /// The offset of each run, or that of the next right one if its clock was wrong. That dates it late, not early.
+    /// The offset of each run. A run whose clock was wrong gets that of the next correct run, which errs towards later
+    /// dates.
     fn right_offsets(&self, now_ms: u64) -> Vec<i128> {
         let (skew, present_ms) = (i128::from(SKEW_MS_MAX), now_ms.saturating_add(SKEW_MS_MAX));
         // If the moment itself is in the future, the present clock is behind, and proves no other one wrong.

@@ -1,0 +1,65 @@
+//! The plan of a backup, and the tasks that follow from it.
+
+use serde::{Deserialize, Serialize};
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::Task;
+use torc_core::model::bucket::Mode;
+
+use crate::format::manifest::RANGES;
+
+/// What is to be saved and how, as decided by the node that begins the backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BackupPlan {
+    pub cluster_name: String,
+    pub is_full: bool,
+    /// The id of the key that encrypts all files of the backup.
+    pub key: Option<String>,
+    pub full_every_ms: u64,
+    /// How long old backups are kept; 0 keeps them for ever.
+    pub keep_ms: u64,
+    /// How long consistent buckets are to keep their feed.
+    pub feed_ms: u64,
+    pub bytes_per_second: u64,
+    /// The ids of the consistent buckets; `available` has those of the others.
+    pub consistent: Vec<u32>,
+    pub available: Vec<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Choose,
+    Group(u32),
+    Range(usize),
+    Manifest,
+    Verify,
+}
+
+impl BackupPlan {
+    /// Adds the cluster's buckets to the plan, and returns the job's tasks.
+    pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
+        for (bucket, _) in cluster.buckets() {
+            match bucket.mode {
+                Mode::Consistent => self.consistent.push(bucket.id.0),
+                Mode::Available => self.available.push(bucket.id.0),
+            }
+        }
+        let task = |step| Task {
+            stage: match step {
+                Step::Choose => 0,
+                Step::Group(_) | Step::Range(_) => 1,
+                Step::Manifest => 2,
+                Step::Verify => 3,
+            },
+            is_check: step == Step::Verify,
+            ..Task::default()
+        };
+        self.steps().into_iter().map(task).collect()
+    }
+
+    pub(super) fn steps(&self) -> Vec<Step> {
+        let groups = self.consistent.iter().copied().map(Step::Group);
+        let ranges = (0..RANGES).map(Step::Range).filter(|_| !self.available.is_empty());
+        let copies = [Step::Choose].into_iter().chain(groups).chain(ranges);
+        copies.chain([Step::Manifest, Step::Verify]).collect()
+    }
+}

@@ -1,0 +1,43 @@
+//! Blob pointers: decodes where a separated value is, since `lsm-tree` keeps its pointers' fields private.
+//!
+//! ```text
+//! pointer: | offset | number of the file | bytes on the disk | bytes |     each LEB128
+//! ```
+
+use std::path::{Path, PathBuf};
+
+use lsm_tree::{InternalValue, ValueType};
+
+pub(super) struct BlobPointer {
+    pub file: u64,
+    /// The value's length on the disk, compressed.
+    pub bytes: u64,
+    /// The value's uncompressed length.
+    pub value_bytes: u64,
+}
+
+impl BlobPointer {
+    /// The path of the value file, for a tree in `dir`.
+    pub(crate) fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("blobs/{}", self.file))
+    }
+}
+
+/// Decodes an entry's pointer. `None` if the entry holds its value itself.
+pub(super) fn pointer_of(entry: &InternalValue) -> Option<BlobPointer> {
+    if entry.key.value_type != ValueType::Indirection {
+        return None;
+    }
+    let numbers = entry.value.split_inclusive(|byte| *byte < 0x80);
+    let of_digits = |digits: &[u8]| {
+        digits
+            .iter()
+            .rfold(0, |high, digit| high << 7 | u64::from(digit & 0x7f))
+    };
+    let mut numbers = numbers.map(of_digits).skip(1);
+    Some(BlobPointer {
+        file: numbers.next()?,
+        bytes: numbers.next()?,
+        value_bytes: numbers.next()?,
+    })
+}

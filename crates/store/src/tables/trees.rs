@@ -1,0 +1,245 @@
+//! [`Tables`]: the two trees of a store, one of records and one of facts, behind one interface.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use lsm_tree::{AbstractTree, Cache, Slice};
+use torc_core::model::storage::{Corruption, Direction, StoreError};
+
+use crate::api::error::OpenError;
+use crate::base::lock::lock;
+use crate::disk::page_cache::Wait;
+use crate::disk::read_errors::ReadErrors;
+use crate::metadata;
+use crate::tables::error::{guard, guarded, to_open_error, to_store_error};
+use crate::tables::tree::{self, BLOCK_BYTES, RUNS_MAX, Tree};
+use crate::tables::writes::{Item, flush, merge, without_needless_tombstones};
+
+/// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and
+/// readers.
+pub const OPEN_FILES_MAX: usize = 512;
+/// While merges fail, or wait for a damaged file to be discarded, commits continue up to this many unmerged runs.
+pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
+/// Indexes may take this much memory in the smallest store before blocks grow.
+const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
+/// How many times blocks may grow fourfold: to 256 KiB.
+const INDEX_STEPS_MAX: u64 = 3;
+
+/// A name and its value, as a scan finds them; `None` is a tombstone. An entry keeps its whole block in memory.
+pub(crate) type Entry = Result<(Slice, Option<Slice>), StoreError>;
+
+/// The two trees of a store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TreeKind {
+    Records,
+    Facts,
+}
+
+impl TreeKind {
+    pub(crate) const ALL: [Self; 2] = [Self::Records, Self::Facts];
+
+    pub(crate) fn of(name: &[u8]) -> Self {
+        if metadata::is_fact(name) {
+            Self::Facts
+        } else {
+            Self::Records
+        }
+    }
+}
+
+pub(crate) struct Tables {
+    pub(super) records: Tree,
+    pub(super) facts: Tree,
+    /// A file that merges need is damaged. Records are not merged until it is discarded.
+    pub(super) is_damaged: AtomicBool,
+    /// The last merge of records failed.
+    merges_fail: AtomicBool,
+    /// The growth of the indexes at which [`Self::fit_indexes`] makes blocks longer.
+    index_step_bytes: u64,
+    /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
+    pub(super) flushing: Mutex<()>,
+    /// Damage that a merge, a probe or a discard has found. The next part of a scrub reports it.
+    pub corrupt: Mutex<Vec<Corruption>>,
+    pub read_errors: Arc<ReadErrors>,
+}
+
+impl Tables {
+    /// Opens or creates the tables in `dir`. `block_cache_bytes` of what is read stays in memory, and up to
+    /// [`Self::filter_bytes_max`] of filters.
+    pub(crate) fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
+        // A block has a little over 4 KiB, for which the allocator takes 5.
+        let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
+        let read_errors = Arc::default();
+        let open = |name, open_files_max, filter_bytes_max| {
+            let dir = dir.join(name);
+            Tree::open(&dir, Arc::clone(&cache), open_files_max, filter_bytes_max, &read_errors)
+                .map_err(|error| to_open_error(error, &dir))
+        };
+        Ok(Self {
+            records: open(
+                "records",
+                OPEN_FILES_MAX - 128,
+                Self::filter_bytes_max(block_cache_bytes),
+            )?,
+            facts: open("facts", 16, 0)?,
+            is_damaged: AtomicBool::new(false),
+            merges_fail: AtomicBool::new(false),
+            index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
+            flushing: Mutex::default(),
+            corrupt: Mutex::default(),
+            read_errors,
+        })
+    }
+
+    /// True if tables were made in `dir`, completely.
+    pub(crate) fn exist(dir: &Path) -> io::Result<bool> {
+        Ok(tree::exists(&dir.join("records"))? && tree::exists(&dir.join("facts"))?)
+    }
+
+    pub(super) fn tree_of(&self, name: &[u8]) -> &Tree {
+        self.tree(TreeKind::of(name))
+    }
+
+    pub(super) fn tree(&self, kind: TreeKind) -> &Tree {
+        match kind {
+            TreeKind::Records => &self.records,
+            TreeKind::Facts => &self.facts,
+        }
+    }
+
+    /// The memory that the tables' filters and indexes take outside the block cache.
+    pub(crate) fn pinned_bytes(&self) -> u64 {
+        self.records.read().pinned_bytes + self.facts.read().pinned_bytes
+    }
+
+    /// The most that resident filters take from the record cache, which is twice as large as the block cache.
+    pub(crate) fn filter_bytes_max(block_cache_bytes: u64) -> u64 {
+        block_cache_bytes / 2 * 3
+    }
+
+    /// Limits the memory for resident filters. The next [`Self::fit_indexes`] releases any excess.
+    pub(crate) fn keep_filters_within(&self, bytes: u64) {
+        self.records.filter_bytes_max.store(bytes, Relaxed);
+    }
+
+    /// Limits the memory of indexes and filters. An index has a name for each block, and its top stays in memory: with
+    /// names of 2 KiB, that is a quarter of all names. So each time the indexes grow by a step, blocks become four
+    /// times as long, which makes reads slower. Only the merger calls this.
+    pub(crate) fn fit_indexes(&self) {
+        let bytes = self.records.read().tree.pinned_block_index_size() as u64;
+        let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
+        self.records.grow_blocks_to(BLOCK_BYTES << (2 * steps));
+        if self.records.read().kept_filter_bytes > self.records.filter_bytes_max.load(Relaxed) {
+            // An empty change takes a new snapshot, with fewer resident filters. If it fails, the merge that follows
+            // reports why.
+            let _ = self.records.write(|_| Ok(()));
+        }
+    }
+
+    /// A name's value, copied into a buffer of its exact size.
+    pub(crate) fn get(&self, name: &[u8], wait: Wait) -> Result<Option<Bytes>, StoreError> {
+        guard(|| self.tree_of(name).read().get(name, wait)).map_err(to_store_error)
+    }
+
+    /// Prefetches the block of a name into the page cache. Errors are left to the read that follows.
+    pub(crate) fn fetch(&self, name: &[u8]) {
+        let _ = guard(|| self.tree_of(name).read().fetch(name));
+    }
+
+    /// How often the tables of records have changed. A read after this call sees all of those changes.
+    pub(crate) fn changes(&self) -> u64 {
+        self.records.changes.load(Acquire)
+    }
+
+    /// A snapshot of the records or the facts from `from` up to `end`, tombstones included. The iterator reads lazily.
+    /// It leaves out the names that `is_wanted` rejects, which is called in the order of the scan.
+    pub(crate) fn entries<F>(
+        &self,
+        from: &[u8],
+        end: Option<&[u8]>,
+        direction: Direction,
+        is_wanted: F,
+    ) -> impl Iterator<Item = Entry> + use<F>
+    where
+        F: FnMut(&[u8]) -> bool,
+    {
+        let tree = self.tree_of(from);
+        let scan = Arc::clone(&lock(&tree.scans));
+        guarded(tree.read().entries(from, end, direction, is_wanted)).map(move |entry| {
+            let _held = &scan;
+            entry.map_err(to_store_error)
+        })
+    }
+
+    /// Writes sorted, distinct names with their new values; `None` removes a name. They must be all records or all
+    /// facts. They are durable when this returns, and a later flush wins over an earlier one.
+    ///
+    /// # Errors
+    /// None, some or all of the items were written. The caller must write them again before it writes anything else.
+    pub(crate) fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
+        let _alone = lock(&self.flushing);
+        let mut items = items.peekable();
+        let tree = match items.peek() {
+            Some(Ok((name, _))) => self.tree_of(name),
+            Some(Err(_)) => &self.records,
+            None => return Ok(()),
+        };
+        flush(tree, without_needless_tombstones(tree, items))?;
+        *lock(&tree.reclaimed) = None;
+        Ok(())
+    }
+
+    /// Empties the trash of both trees. Each merge does that for its own tree, but a reader may outlast the merge. Only
+    /// the merger calls this.
+    pub(crate) fn empty_trash(&self) {
+        for tree in [&self.records, &self.facts] {
+            let _alone = lock(&tree.merging);
+            tree.empty_trash();
+        }
+    }
+
+    /// Runs a merge if one is due. False if there was nothing to do, or if the merge was cancelled. Only the merger
+    /// calls this.
+    pub(crate) fn merge(&self) -> io::Result<bool> {
+        // Facts come first, since merges of records may be due without end.
+        let facts = merge(&self.facts, self.facts.leveled());
+        if !self.is_damaged.load(Relaxed) {
+            let records = merge(&self.records, self.records.leveled());
+            self.merges_fail.store(records.is_err(), Relaxed);
+            // A failed merge of facts must not hold up those of records.
+            if records? {
+                return Ok(true);
+            }
+        }
+        facts
+    }
+
+    /// True if commits must wait for merges, since each read may have to search every unmerged run.
+    pub(crate) fn is_behind(&self) -> bool {
+        let are_merged = !self.is_damaged.load(Relaxed) && !self.merges_fail.load(Relaxed);
+        are_merged && self.records.read().unmerged >= RUNS_MAX
+    }
+
+    /// Sets whether flushes and merges that are not urgent may rest.
+    pub(crate) fn allow_rests(&self, are_allowed: bool) {
+        self.records.control.are_rests_allowed.store(are_allowed, Relaxed);
+    }
+
+    pub(crate) fn are_rests_allowed(&self) -> bool {
+        self.records.control.are_rests_allowed.load(Relaxed)
+    }
+
+    /// True if so many runs are unmerged that writes must be refused until some are merged.
+    pub(crate) fn are_full(&self) -> bool {
+        self.records.read().unmerged >= UNMERGED_RUNS_MAX
+    }
+
+    /// Ends the merge that is under way, and all later ones. To be called when no tables will be written any more.
+    pub(crate) fn stop(&self) {
+        self.records.control.is_closed.store(true, Relaxed);
+    }
+}
