@@ -4,6 +4,7 @@
 pub mod dynamodb;
 pub mod findings;
 pub mod http;
+mod memcached;
 pub mod requests;
 pub mod resp;
 

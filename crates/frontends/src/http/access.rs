@@ -8,9 +8,9 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, Method};
 use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
 
-use crate::http::percent;
-use crate::http::problem::{Code, Problem};
-use crate::http::query::Parameter;
+use crate::http::encoding::percent;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::request::query::Parameter;
 use crate::http::table::{Endpoint, find};
 
 /// What a client has sent to say who it is.

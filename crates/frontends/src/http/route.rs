@@ -16,18 +16,21 @@ use torc_core::model::outcome::{Cause, Failure};
 use torc_core::model::seal::{Seal, Seals};
 use torc_core::protocol::work::{PaceChange, Work};
 
-use crate::http::admin::parse_pace;
+use crate::http::admin::backups::{self, BackupRequest};
+use crate::http::admin::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
+use crate::http::admin::pace::parse_pace;
+use crate::http::admin::security::SecurityRequest;
 use crate::http::api::{FaultSet, SAMPLES_MAX};
-use crate::http::backups::BackupRequest;
-use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
-use crate::http::problem::{Code, Problem, value_too_large};
-use crate::http::query::Query;
-use crate::http::rendering::Rendering;
+use crate::http::data::rendering::Rendering;
+use crate::http::data::{available, batch, consistent, import};
+use crate::http::encoding::percent;
+use crate::http::reply::problem::{Code, Problem, value_too_large};
 use crate::http::reply::{HttpReply, names};
-use crate::http::security::SecurityRequest;
+use crate::http::request::object;
+use crate::http::request::query::Query;
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
 use crate::http::watch::Watch;
-use crate::http::{access, backups, batch, consistent, import, object, openapi, percent, plan};
+use crate::http::{access, openapi};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
@@ -140,7 +143,7 @@ pub fn route(
         Ok(route) => route,
         Err(problem) => {
             let mut reply = problem.reply();
-            if let Ok((_, Some(id))) = plan::request_id(headers) {
+            if let Ok((_, Some(id))) = available::request_id(headers) {
                 reply.headers.push((names::TORC_REQUEST_ID.clone(), id));
             }
             Route::Answer(reply.for_method(method))
@@ -300,18 +303,18 @@ fn dispatch(
     let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
     let backup = |request| Route::Node(NodeRequest::Backup(Box::new(request)));
     Ok(match operation.endpoint {
-        Endpoint::GetValue => Route::Command(plan::get(bucket, key, query, &request)?),
-        Endpoint::PutValue => Route::Command(plan::put(bucket, key, query, &request)?),
-        Endpoint::DeleteValue => Route::Command(plan::delete(bucket, key, query, &request)?),
-        Endpoint::ListSortKeys => Route::Command(plan::list(bucket, query, &request)?),
-        Endpoint::ListKeys => Route::Command(plan::keys(bucket, KeysWant::Records, query, &request)?),
-        Endpoint::ExportRecords => Route::Command(plan::keys(bucket, KeysWant::Whole, query, &request)?),
-        Endpoint::Inspect => Route::Command(plan::inspect(bucket, key, query, &request)?),
-        Endpoint::ExportRecord => Route::Command(plan::export(bucket, key, query, &request)?),
-        Endpoint::ImportRecord => Route::Command(plan::import(bucket, key, query, &request)?),
+        Endpoint::GetValue => Route::Command(available::get(bucket, key, query, &request)?),
+        Endpoint::PutValue => Route::Command(available::put(bucket, key, query, &request)?),
+        Endpoint::DeleteValue => Route::Command(available::delete(bucket, key, query, &request)?),
+        Endpoint::ListSortKeys => Route::Command(available::list(bucket, query, &request)?),
+        Endpoint::ListKeys => Route::Command(available::keys(bucket, KeysWant::Records, query, &request)?),
+        Endpoint::ExportRecords => Route::Command(available::keys(bucket, KeysWant::Whole, query, &request)?),
+        Endpoint::Inspect => Route::Command(available::inspect(bucket, key, query, &request)?),
+        Endpoint::ExportRecord => Route::Command(available::export(bucket, key, query, &request)?),
+        Endpoint::ImportRecord => Route::Command(available::import(bucket, key, query, &request)?),
         Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
-            return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
+            return Err(available::needs_agreement("a lock", &*request.bucket(bucket)?));
         }
         Endpoint::Watch => Watch::route(bucket, query, &request)?,
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),

@@ -5,12 +5,12 @@ use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows, is_sentinel
 use torc_core::base::features;
 use torc_redis::Caller;
 
-use crate::resp::args::Args;
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
-use crate::resp::roster::Roster;
+use crate::resp::pubsub::registry::Roster;
 use crate::resp::session::Choice;
 use crate::resp::table::CommandSpec;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
 
 /// Some clients compare more than the prefix with Redis's.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";

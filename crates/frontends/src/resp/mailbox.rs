@@ -10,7 +10,7 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
-use crate::resp::shared::lock;
+use crate::resp::session::shared::lock;
 
 /// Beyond this, the client is told to forget all keys.
 const INVALID_BYTES_MAX: usize = 256 << 10;

@@ -10,9 +10,9 @@ use http::StatusCode;
 use http::header::HeaderValue;
 use serde_json::{Map, Value, json};
 
-use crate::http::problem::Code;
-use crate::http::query::Parameter;
 use crate::http::reply::HttpReply;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter;
 use crate::http::table::{Answer, Content, Endpoint, Operation, RESOURCES, ReplyHeader, RequestHeader, Resource, Tail};
 
 /// A secured node may answer any request so.

@@ -4,8 +4,8 @@
 use serde_json::{Map, Value, json};
 
 use crate::http::api::SAMPLES_MAX;
-use crate::http::problem::Code;
-use crate::http::query::Parameter;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter;
 
 /// `{"$ref": …}`.
 pub(crate) fn reference(name: &str) -> Value {

@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use crate::http::query::Parameter;
+use crate::http::request::query::Parameter;
 use crate::http::table::resources::{RELAY_ERRORS, ok, show_of_node};
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail};
 

@@ -2,8 +2,8 @@
 
 use http::Method;
 
-use crate::http::problem::Code;
-use crate::http::query::Parameter;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter;
 use crate::http::table::errors::{CHANGE_ERRORS, DROP_BUCKET_ERRORS, PUT_BUCKET_ERRORS};
 use crate::http::table::resources::{ok, show, show_of_node};
 use crate::http::table::{Answer, Content, Endpoint, Operation, RequestHeader, Resource, Tail};

@@ -1,6 +1,6 @@
 //! The route table's error lists: which errors each kind of operation may return.
 
-use crate::http::problem::Code;
+use crate::http::reply::problem::Code;
 
 pub(crate) const READ_ERRORS: &[Code] = &[
     Code::BadRequest,

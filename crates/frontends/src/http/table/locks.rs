@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use crate::http::query::Parameter as P;
+use crate::http::request::query::Parameter as P;
 use crate::http::table::errors::LOCK_ERRORS;
 use crate::http::table::resources::ok;
 use crate::http::table::{Answer, Content, Endpoint, Operation, ReplyHeader, Resource, Tail};

@@ -14,8 +14,8 @@ mod watch;
 use http::Method;
 use torc_core::protocol::work::Work;
 
-use crate::http::problem::Code;
-use crate::http::query::Parameter;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter;
 
 pub(crate) use resources::RESOURCES;
 

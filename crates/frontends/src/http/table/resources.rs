@@ -3,8 +3,8 @@
 use http::Method;
 use torc_core::protocol::work::Work;
 
-use crate::http::problem::Code;
-use crate::http::query::Parameter as P;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
 use crate::http::table::{
     Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, backups, cluster,

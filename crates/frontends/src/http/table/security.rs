@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use crate::http::problem::Code;
+use crate::http::reply::problem::Code;
 use crate::http::table::cluster::order;
 use crate::http::table::resources::{ok, show, show_of_node};
 use crate::http::table::{Answer, Content, Endpoint, Resource, Tail};

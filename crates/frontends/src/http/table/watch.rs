@@ -2,8 +2,8 @@
 
 use http::Method;
 
-use crate::http::problem::Code;
-use crate::http::query::Parameter as P;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter as P;
 use crate::http::table::resources::ok;
 use crate::http::table::{Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail};
 

@@ -7,7 +7,7 @@ use torc_core::base::time::Hlc;
 use torc_core::model::causality::{Dot, Value as Stored};
 use torc_core::model::outcome::{Answered, Found, Outcome, Sibling};
 
-use crate::http::batch::{Slot, reply};
+use crate::http::data::batch::{Slot, reply};
 
 use crate::http::tests::server::{Server, error, header, json as body_of};
 

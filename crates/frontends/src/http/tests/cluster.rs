@@ -9,13 +9,14 @@ use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
 
+use crate::http::admin::cluster::{MACHINES_UNKNOWN, Order, machine_may_stop};
+use crate::http::api::{BucketView, ClusterView, PlanView, RescueView};
+use crate::http::reply::HttpReply;
+use crate::http::reply::problem::Problem;
+use crate::http::route::{NodeRequest, Route};
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, error, message};
-use crate::http::{
-    BucketView, ClusterView, HttpReply, MACHINES_UNKNOWN, NodeRequest, Order, PlanView, Problem, RescueView, Route,
-    machine_may_stop,
-};
 
 fn four_nodes() -> Cluster {
     let members = ["n1", "n2", "n3", "n4"].map(Member::named);

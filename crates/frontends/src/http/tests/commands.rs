@@ -9,9 +9,9 @@ use torc_core::model::command::{Command, KeysStart, KeysWant, Options, PutAction
 use torc_core::model::outcome::{Answered, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
 
+use crate::http::route::{Planned, Route};
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, context, header};
-use crate::http::{Planned, Route};
 
 fn plan(server: &Server, method: Method, target: &str, pairs: &[(&str, &str)]) -> Planned {
     match server.route(&method, target, pairs, b"value") {

@@ -7,8 +7,8 @@ use serde_json::json;
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_redis::{RedisReplies, Replies, Reply};
 
-use crate::http::HttpReply;
-use crate::http::consistent::{Awaited, Conditions};
+use crate::http::data::consistent::{Awaited, Conditions};
+use crate::http::reply::HttpReply;
 use crate::http::tests::server::{Server, error, header, json, message};
 
 const KEY: &str = "/v1/kv/strong/k";

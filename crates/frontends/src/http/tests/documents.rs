@@ -11,14 +11,16 @@ use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcom
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::background::{Background, Backlog};
 
-use crate::http::api::{BlockReason, CircuitState, NodeState, TransferKind, WaitReason};
+use crate::http::api::{
+    AntiEntropyView, BlockReason, BlockView, BucketView, BucketsView, CircuitState, ClusterView, FaultSet, FsyncFault,
+    HintsView, HotKey, NodeState, PaceView, PeerQueue, RingView, StatusView, TombstoneGcView, TransferKind,
+    TransferView, WaitReason, WaitView,
+};
+use crate::http::data::inspect::inspect_context;
+use crate::http::reply::HttpReply;
+use crate::http::route::{NodeRequest, Route};
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
-use crate::http::{
-    AntiEntropyView, BlockView, BucketView, BucketsView, ClusterView, FaultSet, FsyncFault, HintsView, HotKey,
-    HttpReply, NodeRequest, PaceView, PeerQueue, RingView, Route, StatusView, TombstoneGcView, TransferView, WaitView,
-    inspect_context,
-};
 
 /// A document as it is sent. It must fit its schema, and read back as it was.
 pub(super) fn held<T: Serialize + DeserializeOwned + PartialEq + Debug>(document: &T, name: &str) -> Value {

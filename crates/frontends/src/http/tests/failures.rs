@@ -4,9 +4,11 @@ use http::Method;
 use serde_json::Value;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
+use crate::http::reply::HttpReply;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::route::{Route, limits_of, too_large};
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, header, json};
-use crate::http::{Code, HttpReply, Problem, Route, limits_of, too_large};
 
 fn told(method: Method, target: &str, cause: Cause, certainty: Certainty) -> HttpReply {
     let server = Server::new();

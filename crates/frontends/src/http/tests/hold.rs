@@ -3,8 +3,9 @@
 use http::Method;
 use serde_json::Value;
 
+use crate::http::reply::HttpReply;
+use crate::http::table;
 use crate::http::tests::schema;
-use crate::http::{HttpReply, table};
 
 /// Headers that every HTTP answer may have.
 const PLAIN: [&str; 4] = ["content-type", "content-length", "allow", "retry-after"];

@@ -191,7 +191,7 @@ fn a_head_is_a_get_without_its_body() {
 fn a_ttl_is_shown_and_ends_the_value() {
     let mut server = Server::new();
     server.put("/v1/kv/default/k?ttl=10", b"v");
-    let expires_at = crate::http::dates::rfc3339(torc_core::base::time::Wall(server.now.wall.0 + 10_000));
+    let expires_at = crate::http::encoding::dates::rfc3339(torc_core::base::time::Wall(server.now.wall.0 + 10_000));
     let got = server.get("/v1/kv/default/k");
     assert_eq!(header(&got, "torc-expires"), Some(&expires_at[..]));
     let got = server.ask("GET", "/v1/kv/default/k", &[("accept", "application/json")], b"");
@@ -388,7 +388,7 @@ fn request_ids_have_their_alphabet() {
         let headers = http::HeaderValue::from_bytes(id.as_bytes()).expect("legal in HTTP");
         let mut map = http::HeaderMap::new();
         map.insert("torc-request-id", headers);
-        let route = crate::http::route(
+        let route = crate::http::route::route(
             &http::Method::PUT,
             "/v1/kv/default/k",
             &map,
@@ -398,7 +398,7 @@ fn request_ids_have_their_alphabet() {
             server.now.wall,
             &torc_core::access::Rights::Open,
         );
-        let crate::http::Route::Answer(reply) = route else {
+        let crate::http::route::Route::Answer(reply) = route else {
             panic!("{id:?} was taken: {route:?}")
         };
         assert_eq!(error(&reply), (400, "bad_request".into()));

@@ -9,8 +9,10 @@ use torc_core::model::outcome::{Answered, Cause, Failure, Found, Inspected, Keys
 use torc_core::model::seal::Seals;
 use torc_redis::{Memory, RedisReplies, Replies};
 
+use crate::http::encoding::percent::encode_into as percent_encode_into;
+use crate::http::request::raw::parse as parse_raw;
+use crate::http::route::{Route, route};
 use crate::http::tests::server::{Server, catalog, ring};
-use crate::http::{Route, parse_raw, percent_encode_into, route};
 
 fn encoded(bytes: &[u8]) -> String {
     let mut out = String::new();

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::http::openapi::document as openapi_document;
-use crate::http::problem::Code;
+use crate::http::reply::problem::Code;
 use crate::http::table::RESOURCES;
 use crate::http::tests::schema;
 

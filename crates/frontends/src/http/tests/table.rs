@@ -7,10 +7,10 @@ use serde_json::Value;
 use torc_core::model::causality::{ClientContext, Context, Record, SiblingsRecord, codec, token};
 
 use crate::http::openapi::document as openapi_document;
-use crate::http::query::Parameter;
+use crate::http::request::query::Parameter;
+use crate::http::route::{NodeRequest, Route};
 use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
-use crate::http::{NodeRequest, Route};
 
 const EVERY_PARAMETER: [Parameter; 24] = [
     Parameter::WatchedKey,

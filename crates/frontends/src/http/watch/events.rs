@@ -11,8 +11,8 @@ use torc_core::base::time::Wall;
 use torc_txn::Kind;
 use torc_txn::feed::{Change, Commit};
 
-use crate::http::problem::Problem;
-use crate::http::{dates, json};
+use crate::http::encoding::{dates, json};
+use crate::http::reply::problem::Problem;
 
 /// The first event.
 #[must_use]

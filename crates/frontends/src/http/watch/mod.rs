@@ -16,11 +16,11 @@ use torc_txn::{Job, Replies};
 
 pub use audience::{Audience, Selection};
 
-use crate::http::consistent::failed;
-use crate::http::plan::{needs_agreement, only};
-use crate::http::problem::{Code, Problem};
-use crate::http::query::{Query, revision};
+use crate::http::data::available::{needs_agreement, only};
+use crate::http::data::consistent::failed;
 use crate::http::reply::HttpReply;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::request::query::{Query, revision};
 use crate::http::route::{Request, Route};
 
 static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");

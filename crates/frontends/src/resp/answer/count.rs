@@ -8,8 +8,8 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Outcome};
 
 use crate::resp::answer::{Answer, Next, Turn, misfit};
-use crate::resp::refused;
-use crate::resp::scope::Scope;
+use crate::resp::host::scope::Scope;
+use crate::resp::wire::refused;
 
 /// As many as a batch runs at a time.
 const SLICES_MAX: u64 = 32;

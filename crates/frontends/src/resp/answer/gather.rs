@@ -11,9 +11,9 @@ use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, Turn, delete_found, line_of, note_written};
-use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::refused::Refused;
-use crate::resp::scope::Scope;
+use crate::resp::host::scope::Scope;
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::Refused;
 
 /// What is asked for each key or field, and what the outcomes make.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

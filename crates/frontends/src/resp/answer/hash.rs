@@ -10,8 +10,8 @@ use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
 use crate::resp::answer::random::RandomFields;
 use crate::resp::answer::{Answer, Next, Turn};
-use crate::resp::refused::Refused;
-use crate::resp::scope::Scope;
+use crate::resp::host::scope::Scope;
+use crate::resp::wire::refused::Refused;
 
 /// A name and its value.
 pub(crate) type Field = (Bytes, Option<Bytes>);

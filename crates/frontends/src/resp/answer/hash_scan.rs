@@ -13,7 +13,7 @@ use torc_core::model::keyspace::Position;
 use crate::resp::answer::Turn;
 use crate::resp::answer::hash::{Field, weight};
 use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
-use crate::resp::hash_cursors::{HashCursors, Walked};
+use crate::resp::host::hash_cursors::{HashCursors, Walked};
 use crate::resp::matcher::keep_matching;
 
 /// Where a page begins.

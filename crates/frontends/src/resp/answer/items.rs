@@ -6,7 +6,7 @@ use bytes::{Buf, BytesMut};
 use torc_core::base::limits::GATHER_BYTES_MAX;
 use torc_core::model::outcome::{Cause, Failure};
 
-use crate::resp::writer::{Protocol, Writer};
+use crate::resp::wire::writer::{Protocol, Writer};
 
 /// The longest array header: a type marker, ten digits and a line ending.
 const HEAD_BYTES: usize = 16;

@@ -7,7 +7,7 @@ use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
 use crate::resp::answer::{Answer, Next, Turn, line_of, note_written};
-use crate::resp::writer::Writer;
+use crate::resp::wire::writer::Writer;
 
 /// One update stays far below what a replica does in a step.
 const FIELDS_MAX: usize = 32;

@@ -21,7 +21,7 @@ use torc_redis::{JobBuilder, RedisReplies, Reply};
 
 use crate::resp::answer::{Answer, Next, Turn};
 use crate::resp::host::Host;
-use crate::resp::refused;
+use crate::resp::wire::refused;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;

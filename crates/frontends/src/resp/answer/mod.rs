@@ -2,12 +2,10 @@
 //! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
 mod count;
-mod early;
 mod gather;
 mod hash;
 mod hash_scan;
 mod items;
-mod job;
 mod joined;
 mod keyspace;
 mod random;
@@ -25,22 +23,19 @@ use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seal;
 use torc_redis::RedisReplies;
 
-use crate::resp::errand::Errand;
 use crate::resp::host::Host;
-use crate::resp::refused::{self, Refused};
-use crate::resp::scope::Scope;
+use crate::resp::host::request::Errand;
+use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;
-use crate::resp::writer::Writer;
+use crate::resp::wire::refused::{self, Refused};
+use crate::resp::wire::writer::Writer;
 
 pub(crate) use count::Count;
-pub use early::EarlyReplies;
-pub(crate) use early::MISFIT;
 pub(crate) use gather::{Gather, Gathering};
 pub(crate) use hash::AllFields;
 pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
-pub(crate) use job::{DIVIDED_BYTES_MAX, Purpose, Run};
 pub(crate) use joined::Joined;
 pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::resp::answer::Turn;
 use crate::resp::answer::hash::{Field, weight};
 use crate::resp::answer::items::fits;
-use crate::resp::writer::Protocol;
+use crate::resp::wire::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.
 pub(crate) const RANDOM_FIELDS_MAX: usize = 1 << 16;

@@ -5,7 +5,7 @@ use torc_core::model::keyspace::KeyView;
 use torc_redis::number;
 
 use crate::resp::answer::hash::Field;
-use crate::resp::writer::Writer;
+use crate::resp::wire::writer::Writer;
 
 /// Longest string that Redis keeps beside its object.
 const EMBSTR_BYTES_MAX: usize = 44;

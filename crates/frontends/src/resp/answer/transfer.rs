@@ -11,7 +11,7 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::{JobBuilder, RedisReplies, Reply};
 
 use crate::resp::answer::{Answer, Next, Turn, line_of};
-use crate::resp::errand::{Errand, Sending};
+use crate::resp::host::request::{Errand, Sending};
 
 const IN_BOTH_PLACES: &str = "ERR a key was written while it was copied, so all are in both places now";
 const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the command";

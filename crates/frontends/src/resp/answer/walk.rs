@@ -12,8 +12,8 @@ use torc_core::model::outcome::KeysPage;
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, TtlForm, Turn};
+use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
-use crate::resp::scope::Scope;
 
 /// Clients keep cursors in doubles or signed integers. So a cursor is the high bits of a hash, below this bit. Any
 /// other number is a whole hash, as release 0.2 gives them. To that release so small a number is the beginning of the

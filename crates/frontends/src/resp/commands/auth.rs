@@ -1,8 +1,8 @@
 //! Authentication: AUTH, the same within HELLO, and ACL. No reply repeats a word of theirs.
 
 use crate::resp::access;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::wire::refused::Refused;
 
 /// After this many wrong keys in a row the connection is closed.
 const TRIES_MAX: u8 = 3;

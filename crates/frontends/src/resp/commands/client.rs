@@ -4,13 +4,13 @@ use torc_core::access::{Denied, Need};
 use torc_redis::number;
 
 use crate::resp::access;
-use crate::resp::call::{Call, Plan};
-use crate::resp::channels::Kind;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::info::{REDIS_VERSION, mode};
 use crate::resp::commands::{auth, other_clients, tracking};
-use crate::resp::refused::Refused;
+use crate::resp::pubsub::channels::Kind;
 use crate::resp::session::{Choice, Replying};
-use crate::resp::writer::Protocol;
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Protocol;
 
 /// Longest name of a client or its library.
 const NAME_BYTES_MAX: usize = 1_024;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
-use crate::resp::call::{Call, Plan};
-use crate::resp::discovery::{Discovery, RedisNode};
-use crate::resp::refused::Refused;
-use crate::resp::writer::Writer;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::host::discovery::{Discovery, RedisNode};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
 
 const HELP: &[&str] = &["CLUSTER (SLOTS|SHARDS|NODES|INFO|MYID)", "CLUSTER KEYSLOT <key>"];
 

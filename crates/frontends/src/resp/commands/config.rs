@@ -13,11 +13,11 @@ use torc_redis::notifications::{events_text, parse_events};
 use torc_redis::{glob, number};
 
 use crate::resp::answer::Answer;
-use crate::resp::call::{Call, Plan};
-use crate::resp::errand::Errand;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::host::request::Errand;
 use crate::resp::matcher::keep_matching;
-use crate::resp::refused::Refused;
 use crate::resp::statistics::{SlowLog, Tally};
+use crate::resp::wire::refused::Refused;
 
 const EVENTS: &str = "notify-keyspace-events";
 /// No parameter has a longer name. Matching one would take long.

@@ -8,11 +8,11 @@ use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
 
 use crate::resp::answer::{Answer, Destination, Transfer};
-use crate::resp::args::Args;
-use crate::resp::call::{Call, Plan};
-use crate::resp::errand::{Errand, Sending};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::host::request::{Errand, Sending};
 use crate::resp::session::Choice;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
 
 const SAME: &str = "ERR source and destination objects are the same";
 

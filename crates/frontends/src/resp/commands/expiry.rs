@@ -2,8 +2,8 @@
 
 use torc_core::base::time::Wall;
 
-use crate::resp::call::Call;
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::Call;
+use crate::resp::wire::refused::Refused;
 
 /// The unit of a number that names a time, and from when it counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

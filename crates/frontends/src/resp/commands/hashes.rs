@@ -7,10 +7,10 @@ use torc_core::model::outcome::{Cause, Failure};
 use crate::resp::answer::{
     AllFields, Answer, Fields, Gathering, HashPart, HashScan, Items, RANDOM_FIELDS_MAX, RandomFields,
 };
-use crate::resp::call::{Call, Plan};
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::scans::Page;
-use crate::resp::hash_cursors::Walked;
-use crate::resp::refused::{Refused, of_failure};
+use crate::resp::host::hash_cursors::Walked;
+use crate::resp::wire::refused::{Refused, of_failure};
 
 /// `HSET key field value …`, `HMSET`
 pub(crate) fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {

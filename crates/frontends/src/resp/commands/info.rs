@@ -1,11 +1,11 @@
 //! INFO.
 
 use crate::resp::answer::{Answer, Keyspace};
-use crate::resp::call::{Call, Plan};
-use crate::resp::channels::Kind;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::statistics;
-use crate::resp::refused::Refused;
+use crate::resp::pubsub::channels::Kind;
 use crate::resp::statistics::Total;
+use crate::resp::wire::refused::Refused;
 
 /// The Redis version that Torc follows.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";

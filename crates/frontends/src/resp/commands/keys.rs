@@ -3,9 +3,9 @@
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 
 use crate::resp::answer::{AllFields, Answer, Fields, Gathering, TtlForm};
-use crate::resp::call::{Call, Plan};
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::expiry::{self, AT_MS, AT_SECONDS, IN_MS, IN_SECONDS, TimeForm};
-use crate::resp::refused::Refused;
+use crate::resp::wire::refused::Refused;
 
 /// `DEL key …`, `UNLINK key …`
 pub(crate) fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {

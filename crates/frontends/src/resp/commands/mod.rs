@@ -1,7 +1,7 @@
 //! Command handlers: one file per group, one function per command.
 
-pub(crate) mod about;
 pub(crate) mod auth;
+pub(crate) mod call;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod config;
@@ -9,9 +9,10 @@ pub(crate) mod databases;
 pub(crate) mod expiry;
 pub(crate) mod hashes;
 pub(crate) mod info;
+pub(crate) mod introspection;
 pub(crate) mod keys;
-pub(crate) mod messages;
 mod other_clients;
+pub(crate) mod pubsub;
 pub(crate) mod scans;
 pub(crate) mod sentinel;
 pub(crate) mod server;

@@ -10,11 +10,11 @@ use torc_core::base::features;
 use torc_redis::CLIENTS_CHANNEL;
 
 use crate::resp::access;
-use crate::resp::call::{Call, Plan};
-use crate::resp::channels::VISIT_STEPS;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::client::own_line;
 use crate::resp::mailbox::ClientOrder;
-use crate::resp::refused::Refused;
+use crate::resp::pubsub::channels::VISIT_STEPS;
+use crate::resp::wire::refused::Refused;
 
 struct Listed {
     id: u64,

@@ -7,8 +7,8 @@ use torc_core::model::keyspace::KeyKind;
 use torc_redis::number;
 
 use crate::resp::answer::{Answer, Count, Items, Keys, Scan, Walk};
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::wire::refused::Refused;
 
 /// Keys of a page that names no COUNT, as in Redis.
 const COUNT_DEFAULT: u32 = 10;

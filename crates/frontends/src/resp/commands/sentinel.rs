@@ -1,9 +1,9 @@
 //! Sentinel emulation: every node also answers as a Sentinel, so that a client finds another node when its own is gone.
 
-use crate::resp::call::{Call, Plan};
-use crate::resp::discovery::{Discovery, RedisNode};
-use crate::resp::refused::Refused;
-use crate::resp::writer::Writer;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::host::discovery::{Discovery, RedisNode};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
 
 const HELP: &[&str] = &[
     "SENTINEL GET-MASTER-ADDR-BY-NAME <name>",

@@ -3,8 +3,8 @@
 use torc_core::model::bucket::{Durability, StorageClass};
 
 use crate::resp::answer::Answer;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::wire::refused::Refused;
 
 /// `PING [message]`
 pub(crate) fn ping(call: &mut Call<'_>) -> Result<Plan, Refused> {

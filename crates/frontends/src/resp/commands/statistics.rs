@@ -6,10 +6,10 @@ use torc_core::access::Need;
 use torc_redis::Reply;
 
 use crate::resp::access;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::statistics::{SlowCommand, Statistics};
 use crate::resp::table::{self, COMMANDS, CommandSpec};
+use crate::resp::wire::refused::Refused;
 
 /// The one kind of spike that Torc records.
 const EVENT: &str = "command";

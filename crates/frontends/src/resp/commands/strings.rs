@@ -4,9 +4,9 @@ use torc_core::model::command::Ttl;
 use torc_core::model::keyspace::{ExpiryChange, Update};
 
 use crate::resp::answer::{Answer, Gathering, StringPart};
-use crate::resp::call::{Call, Plan};
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::expiry::{self, IN_MS, IN_SECONDS, TimeForm};
-use crate::resp::refused::Refused;
+use crate::resp::wire::refused::Refused;
 
 /// Redis's bound on a string's length.
 const STRING_BYTES_MAX: i64 = 512 << 20;

@@ -5,9 +5,9 @@ use torc_core::model::command::{Command, Put, PutAction, PutContext, Ttl};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::resp::answer::Answer;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::session::Choice;
+use crate::resp::wire::refused::Refused;
 
 /// `TORC.GET key` → context, value, …
 pub(crate) fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {

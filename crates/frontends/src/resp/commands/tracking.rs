@@ -8,9 +8,9 @@ use torc_core::base::features;
 use torc_redis::Reply;
 
 use crate::resp::answer::Answer;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, Plan};
 use crate::resp::tracking::{Tracking, TrackingOptions};
+use crate::resp::wire::refused::Refused;
 
 /// All prefixes of a connection together.
 const PREFIX_BYTES_MAX: usize = 16 << 10;

@@ -11,14 +11,14 @@ use torc_core::model::bucket::Mode;
 use torc_redis::{Job, JobBuilder, RedisJob};
 
 use crate::resp::access;
-use crate::resp::answer::{Purpose, Run};
-use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::call::{Call, Plan};
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::consistent::job::{Purpose, Run};
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
+use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
 use crate::resp::session::{Checked, Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
-use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::Refused;
 
 /// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
 /// runs again.

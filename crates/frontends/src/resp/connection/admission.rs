@@ -4,13 +4,12 @@
 use torc_core::access::{Denied, Need, Permit, Rights, allows};
 
 use super::Connection;
-use crate::resp::absent;
 use crate::resp::access::{self, NO_KEY, Needs};
-use crate::resp::args::Args;
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
-use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED};
+use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED, unsupported};
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
 
 /// The most arguments of a command that the connection answers itself, which it does without a pause.
 const OWN_WORDS_MAX: usize = 1 << 14;
@@ -102,7 +101,7 @@ impl Connection {
     #[inline]
     fn look_up(&self, args: Args<'_>, is_open: bool) -> Result<&'static CommandSpec, Refused> {
         let Some(spec) = table::find(args.at(0)).filter(|spec| !(is_open && spec.has(SECURED))) else {
-            return Err(absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
+            return Err(unsupported::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
         };
         if !spec.takes(args.len()) {
             return Err(Refused::arity(spec.name));

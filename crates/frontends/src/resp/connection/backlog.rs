@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::resp::args::OwnedArgs;
 use crate::resp::session::Transaction;
+use crate::resp::wire::args::OwnedArgs;
 
 /// The steps in order.
 #[derive(Debug, Default)]

@@ -9,14 +9,14 @@ use torc_redis::{RedisJob, Reply};
 use super::Connection;
 use crate::requests::{Operation, Verdict};
 use crate::resp::access::Needs;
-use crate::resp::answer::{Purpose, Run};
-use crate::resp::args::Args;
-use crate::resp::call::Plan;
+use crate::resp::commands::call::Plan;
+use crate::resp::consistent::job::{Purpose, Run};
 use crate::resp::host::Host;
+use crate::resp::pipeline::{Begun, State};
 use crate::resp::session::Session;
-use crate::resp::slots::{Begun, State};
 use crate::resp::statistics::{ReplyKind, SlowCommand};
 use crate::resp::table::{self, CommandSpec, DATA, READ};
+use crate::resp::wire::args::Args;
 
 /// A connection's last requests that were done, while they are of one operation. Threads would slow one another if each
 /// were added to the node's counts.

@@ -9,18 +9,18 @@ use torc_core::model::bucket::Mode;
 use super::Connection;
 use super::backlog::Step;
 use super::counting::operation_of;
+use crate::memcached::framing::write_error;
 use crate::requests::{Operation, Verdict};
 use crate::resp::access::{self, Needs};
-use crate::resp::args::Args;
-use crate::resp::call::Call;
+use crate::resp::commands::call::Call;
 use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
-use crate::resp::memcached::write_error;
-use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
-use crate::resp::refused::Refused;
 use crate::resp::session::Replying;
 use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
-use crate::resp::writer::Writer;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::parser::{COMMAND_BYTES_MAX, TooLong};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
 const TURN_STEPS_MAX: usize = 1 << 20;

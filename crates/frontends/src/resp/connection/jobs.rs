@@ -16,16 +16,18 @@ use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, Reply};
 
 use super::Connection;
 use super::backlog::{Backlog, Step};
-use super::held::SHORT_REPLY_BYTES;
+use super::memory::SHORT_REPLY_BYTES;
 use crate::resp::access;
-use crate::resp::answer::{Answer, DIVIDED_BYTES_MAX, MISFIT, Purpose, Run};
-use crate::resp::args::{Args, OwnedArgs};
+use crate::resp::answer::Answer;
+use crate::resp::consistent::early_replies::MISFIT;
+use crate::resp::consistent::job::{DIVIDED_BYTES_MAX, Purpose, Run};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
-use crate::resp::refused::{Refused, of_failure};
-use crate::resp::slots::{Order, ReplyLength, Slots, State};
+use crate::resp::pipeline::{Order, ReplyLength, Slots, State};
 use crate::resp::table::{BLOCKING, CommandSpec, SCRIPT};
-use crate::resp::writer::{Protocol, Writer};
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::{Refused, of_failure};
+use crate::resp::wire::writer::{Protocol, Writer};
 
 /// A job gathers no more than this. Other clients of the bucket wait while it runs.
 const GATHERED_BYTES_MAX: usize = 256 << 10;

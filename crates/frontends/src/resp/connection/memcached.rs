@@ -11,12 +11,12 @@ use torc_redis::Reply;
 use torc_redis::memcached::{self, Answer, words_of};
 
 use super::Connection;
-use crate::resp::args::OwnedArgs;
+use crate::memcached::framing::{Frame, write_error};
 use crate::resp::host::Host;
-use crate::resp::memcached::{Frame, write_error};
-use crate::resp::refused::Refused;
 use crate::resp::session::Choice;
 use crate::resp::statistics::Total;
+use crate::resp::wire::args::OwnedArgs;
+use crate::resp::wire::refused::Refused;
 
 /// The release whose protocol Torc follows. Clients read it as three numbers.
 const VERSION: &str = "1.6.21";

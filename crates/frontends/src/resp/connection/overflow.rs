@@ -8,8 +8,8 @@ use bytes::{Buf, BytesMut};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
-use crate::resp::parser::Parsed;
-use crate::resp::writer::Writer;
+use crate::resp::wire::parser::Parsed;
+use crate::resp::wire::writer::Writer;
 
 /// Errors are written while the output has fewer bytes.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;

@@ -7,10 +7,10 @@ use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Catalog;
 
 use super::Connection;
-use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::Host;
-use crate::resp::inline;
-use crate::resp::parser::Parsed;
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::inline;
+use crate::resp::wire::parser::Parsed;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;

@@ -4,11 +4,11 @@ use torc_core::access::Permit;
 
 use super::Connection;
 use crate::resp::answer::Answer;
-use crate::resp::args::Args;
-use crate::resp::call::Plan;
+use crate::resp::commands::call::Plan;
 use crate::resp::host::Host;
 use crate::resp::table::{CommandSpec, READ, SCRIPT, WRITE};
-use crate::resp::writer::{Protocol, Writer};
+use crate::resp::wire::args::Args;
+use crate::resp::wire::writer::{Protocol, Writer};
 
 impl Connection {
     /// Routes a command, and notes its keys. A script counts as a read of the keys that it declares.

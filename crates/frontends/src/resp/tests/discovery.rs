@@ -8,7 +8,9 @@ use torc_core::protocol::presence::{Endpoint, Topology};
 use torc_txn::slots::SlotRange;
 
 use super::node::Client;
-use crate::resp::{Channels, Connection, Discovery};
+use crate::resp::connection::Connection;
+use crate::resp::host::discovery::Discovery;
+use crate::resp::pubsub::channels::Channels;
 
 /// As n1 sees three nodes, of which n3 is not ready.
 fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
@@ -169,7 +171,7 @@ fn only_the_node_publishes_a_switch_and_patterns_hear_it_only_beside_sentinel_cl
     let [mut named, mut all, mut other] = [1, 2, 3].map(|id| {
         let mut client = Client::new();
         client.connection = Connection::among(
-            Arc::new(crate::resp::Shared::new(Arc::clone(&channels))),
+            Arc::new(crate::resp::session::shared::Shared::new(Arc::clone(&channels))),
             id,
             String::new(),
         );

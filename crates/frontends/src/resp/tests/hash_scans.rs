@@ -1,6 +1,6 @@
 //! Tests of HSCAN: what a page costs, and what a walk shows when it changes nodes or the hash changes.
 
-use crate::resp::HashCursors;
+use crate::resp::host::hash_cursors::HashCursors;
 use crate::resp::tests::node::Client;
 
 const FIELDS: usize = 3_000;

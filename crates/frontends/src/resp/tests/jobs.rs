@@ -5,7 +5,7 @@ use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_redis::{Job, JobLimits, RedisJob, RedisReplies, Replies, Reply};
 
 use super::node::{Client, command};
-use crate::resp::{Host, Ticket};
+use crate::resp::host::{Host, Ticket};
 
 fn client() -> Client {
     let mut client = Client::new();

@@ -1,7 +1,7 @@
 //! The framing of memcached's commands.
 
 use super::node::Client;
-use crate::resp::Connection;
+use crate::resp::connection::Connection;
 
 fn answers(bucket: &str, parts: &[&[u8]]) -> (String, bool) {
     let mut client = Client::new();

@@ -18,7 +18,12 @@ use torc_core::model::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 
-use crate::resp::{Connection, Discovery, Errand, HashCursors, Host, Scope, ServerFacts, Ticket};
+use crate::resp::connection::Connection;
+use crate::resp::host::discovery::Discovery;
+use crate::resp::host::hash_cursors::HashCursors;
+use crate::resp::host::request::Errand;
+use crate::resp::host::scope::Scope;
+use crate::resp::host::{Host, ServerFacts, Ticket};
 
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
 pub(crate) struct World {

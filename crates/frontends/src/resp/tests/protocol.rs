@@ -6,10 +6,11 @@ use proptest::prelude::*;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
+use crate::resp::connection::Connection;
 use crate::resp::session::TRANSACTION_BYTES_MAX;
 use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
 use crate::resp::tests::node::{Client, World, command};
-use crate::resp::{Connection, parser};
+use crate::resp::wire::parser;
 
 fn answers(parts: &[&[u8]]) -> (String, bool) {
     let mut client = Client::new();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use torc_core::model::command::Command;
 
 use super::node::Client;
-use crate::resp::Discovery;
+use crate::resp::host::discovery::Discovery;
 
 fn client() -> Client {
     let mut client = Client::new();

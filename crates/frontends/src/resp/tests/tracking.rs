@@ -12,7 +12,11 @@ use torc_core::model::outcome::{Cause, Failure, Outcome};
 use torc_redis::{Job, RedisJob};
 
 use super::node::Client;
-use crate::resp::{Channels, Connection, Host, Shared, Source, Ticket};
+use crate::resp::connection::Connection;
+use crate::resp::host::{Host, Ticket};
+use crate::resp::pubsub::channels::Channels;
+use crate::resp::session::shared::Shared;
+use crate::resp::tracking::Source;
 
 const STRONG: BucketId = BucketId(3);
 

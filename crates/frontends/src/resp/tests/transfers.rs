@@ -7,7 +7,7 @@ use torc_core::model::outcome::{Answered, Outcome};
 use torc_redis::{Job, RedisJob, RedisReplies, Replies, Reply};
 
 use super::node::{Client, World};
-use crate::resp::{Host, Ticket};
+use crate::resp::host::{Host, Ticket};
 
 fn client() -> Client {
     Client::of(World::of(vec![

@@ -15,7 +15,7 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 
 use crate::resp::mailbox::Mailbox;
-use crate::resp::shared::Shared;
+use crate::resp::session::shared::Shared;
 pub use tracker::Source;
 pub(crate) use tracker::Tracker;
 

@@ -1,0 +1,238 @@
+//! Creating and changing buckets, `PUT /v1/buckets/{bucket}`: the body names the settings that differ from the current
+//! ones or the defaults.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
+use serde_json::Value;
+use torc_core::base::features;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::DATABASES_MAX;
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{Cluster, Command, Flaw};
+use torc_core::model::bucket::{
+    Bucket, Conflict, Databases, Durability, Eviction, Mode, POOL, PipelineOrder, Size, StorageClass,
+};
+use torc_core::model::quorum::QuorumSize;
+
+use crate::http::api::{
+    BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
+};
+use crate::http::encoding::percent;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::request::object;
+use crate::http::route::{Request, is_of_table};
+
+const SPREAD: &str = "spread";
+
+impl PlacementView {
+    pub(crate) fn of(wanted: Option<&Wanted>) -> Self {
+        match wanted {
+            Some(Wanted::ByDc(by_dc)) => Self::ByDc(by_dc.iter().map(|(dc, n)| (dc.to_string(), *n)).collect()),
+            Some(Wanted::Copies(_)) | None => Self::Named(SPREAD.into()),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct BucketChange {
+    /// The bucket's name.
+    pub name: String,
+    must_exist: bool,
+    must_be_new: bool,
+    settings: BucketSettings,
+}
+
+impl BucketChange {
+    pub(crate) fn parse(name: &str, request: &Request<'_>) -> Result<Self, Problem> {
+        let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
+        if is_of_table(&name) {
+            return Err(Problem::bad_request(format!(
+                "DynamoDB's CreateTable and UpdateTable create and change tables and indexes; all have the copies of \
+                 the bucket '{POOL}', which `torc bucket set {POOL} --n N` changes"
+            )));
+        }
+        // The pool's copies can be changed, but nobody creates it by its name.
+        let is_of_pool = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
+        if !Bucket::is_name(&name) && !is_of_pool {
+            return Err(Problem::bad_request(Flaw::Name.to_string()));
+        }
+        let settings: BucketSettings = object::read(&request.body, "the settings of a bucket")?;
+        if settings.name.as_ref().is_some_and(|other| *other != name) {
+            return Err(Problem::bad_request(
+                "'name' differs from the path, and a bucket can't be renamed; leave it out",
+            ));
+        }
+        let has = |header: HeaderName| match request.headers.get(&header) {
+            Some(value) if value != "*" => Err(Problem::bad_request(format!("the header {header} can only be * here"))),
+            value => Ok(value.is_some()),
+        };
+        Ok(Self {
+            name,
+            must_exist: has(IF_MATCH)?,
+            must_be_new: has(IF_NONE_MATCH)?,
+            settings,
+        })
+    }
+
+    /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's
+    /// thread.
+    ///
+    /// # Errors
+    /// What is wrong with the request. The cluster group validates the bucket itself.
+    pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
+        let (name, settings) = (&self.name, &self.settings);
+        // An older leader would drop the command without an answer.
+        if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
+            return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
+        }
+        if settings.groups > Some(0) && !cluster.has_feature(features::SPLITS) {
+            return Err(Problem::bad_request(Flaw::SplitsNotUpgraded.to_string()));
+        }
+        if settings.pipeline_order == Some(OrderScope::Key) && !cluster.has_feature(features::SPLIT_RECOVERY) {
+            return Err(Problem::bad_request(Flaw::OrderNotUpgraded.to_string()));
+        }
+        match cluster.bucket_named(name) {
+            Some(_) if self.must_be_new => Err(Problem::new(
+                Code::PreconditionFailed,
+                format!("bucket '{name}' exists already; `torc bucket set` changes it"),
+            )),
+            Some(old) => {
+                let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
+                Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
+            }
+            None if let Some(unused) = cluster.unused_named(name) => {
+                let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
+                Ok(cluster.to_create(self.settings.over(&unused)?, wanted))
+            }
+            None if self.must_exist => Err(Problem::no_such_bucket(name)),
+            None => {
+                let defaults = match self.settings.mode {
+                    Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
+                    Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
+                };
+                let bucket = self.settings.over(&defaults)?;
+                let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
+                Ok(cluster.to_create(bucket, wanted))
+            }
+        }
+    }
+}
+
+impl BucketSettings {
+    fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
+        let modes = [
+            (BucketMode::Available, Mode::Available),
+            (BucketMode::Consistent, Mode::Consistent),
+        ];
+        let conflicts = [
+            (ConflictRule::Siblings, Conflict::Siblings),
+            (ConflictRule::Lww, Conflict::Lww),
+        ];
+        let durabilities = [
+            (DurabilityLevel::Synced, Durability::Synced),
+            (DurabilityLevel::Buffered, Durability::Buffered),
+        ];
+        let classes = [
+            (StorageKind::Disk, StorageClass::Disk),
+            (StorageKind::Memory, StorageClass::Memory),
+        ];
+        let orders = [
+            (OrderScope::Connection, PipelineOrder::Connection),
+            (OrderScope::Key, PipelineOrder::Key),
+        ];
+        let storage = choice("storage", &self.storage, classes, old.storage)?;
+        let durability = match storage {
+            StorageClass::Disk => old.durability,
+            StorageClass::Memory => Durability::Buffered,
+        };
+        let eviction = self
+            .eviction
+            .as_deref()
+            .map_or(Some(old.size.eviction), Eviction::named);
+        let eviction = eviction
+            .ok_or_else(|| Problem::bad_request(format!("'eviction' can be {}", Eviction::NAMES.join(", "))))?;
+        Ok(Bucket {
+            mode: choice("mode", &self.mode, modes, old.mode)?,
+            r: quorum("r", &self.r, old.r)?,
+            w: quorum("w", &self.w, old.w)?,
+            conflict: choice("conflict", &self.conflict, conflicts, old.conflict)?,
+            durability: choice("durability", &self.durability, durabilities, durability)?,
+            storage,
+            ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
+            value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
+            siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
+            size: Size {
+                bytes_max: self.bytes_max.unwrap_or(old.size.bytes_max),
+                eviction,
+            },
+            groups: self.groups.unwrap_or(old.groups),
+            pipeline_order: choice("pipeline_order", &self.pipeline_order, orders, old.pipeline_order)?,
+            ..old.clone()
+        })
+    }
+
+    /// The replication that it asks for instead of this one.
+    ///
+    /// # Errors
+    /// 400 if `n` and `placement` disagree.
+    pub fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
+        // Beside `n_wanted`, `n` is only what GET showed: the number of replicas at that time.
+        let n = self.n_wanted.or(self.n);
+        let spread = Wanted::Copies(n.unwrap_or(old.copies()));
+        let wanted = match &self.placement {
+            Some(PlacementView::ByDc(by_dc)) => {
+                Wanted::ByDc(by_dc.iter().map(|(dc, n)| (dc.as_str().into(), *n)).collect())
+            }
+            Some(PlacementView::Named(name)) if name == SPREAD => spread,
+            Some(PlacementView::Named(_)) => {
+                return Err(Problem::bad_request(
+                    "'placement' can be \"spread\", or an object of copies by data centre",
+                ));
+            }
+            None if matches!(old, Wanted::ByDc(_)) => old,
+            None => spread,
+        };
+        if n.is_some_and(|n| n != wanted.copies()) {
+            return Err(Problem::bad_request(
+                "'n' and the bucket's 'placement' say different numbers of copies; give only a new 'placement'",
+            ));
+        }
+        Ok(wanted)
+    }
+}
+
+/// Reads the body of `POST /v1/cluster/databases`.
+pub(crate) fn parse_databases(request: &Request<'_>) -> Result<Databases, Problem> {
+    let names: BTreeMap<String, String> = object::read(&request.body, "buckets by number, such as {\"0\":\"strong\"}")?;
+    let database = |(number, name): (String, String)| match number.parse() {
+        Ok(number @ ..DATABASES_MAX) => Ok((number, request.bucket(&name)?.name.clone())),
+        _ => Err(Problem::bad_request(format!(
+            "a database's number can be 0 to {}",
+            DATABASES_MAX - 1
+        ))),
+    };
+    names.into_iter().map(database).collect()
+}
+
+fn choice<W: PartialEq + Display, T: Copy>(
+    field: &str,
+    given: &Option<W>,
+    choices: [(W, T); 2],
+    old: T,
+) -> Result<T, Problem> {
+    let Some(given) = given else { return Ok(old) };
+    let found = choices.iter().find(|(name, _)| name == given).map(|(_, value)| *value);
+    found.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {} or {}", choices[0].0, choices[1].0)))
+}
+
+fn quorum(field: &str, given: &Option<Value>, old: QuorumSize) -> Result<QuorumSize, Problem> {
+    let size = match given {
+        None => Some(old),
+        Some(Value::String(name)) => QuorumSize::parse(name),
+        Some(number) => QuorumSize::parse(&number.to_string()),
+    };
+    let sizes = "1 to 9, one, quorum, all, local_one, local_quorum or each_quorum";
+    size.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {sizes}")))
+}

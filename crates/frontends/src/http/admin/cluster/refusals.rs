@@ -1,0 +1,250 @@
+//! Refusals of cluster changes, with messages that say what to do.
+
+use http::StatusCode;
+use torc_core::access;
+use torc_core::base::features;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::group_view::GroupView;
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
+use torc_core::gossip::member::Usage;
+use torc_core::model::bucket::{Bucket, Mode};
+use torc_core::node::Node;
+
+use crate::http::admin::cluster::{name_of, names_of, partitions};
+use crate::http::reply::HttpReply;
+use crate::http::reply::problem::{Code, Problem};
+
+/// Why no command takes a machine beside a member of release 0.3.0.
+pub const MACHINES_UNKNOWN: &str = "machines are unknown until all members are upgraded; name one node at a time";
+
+impl Problem {
+    /// 409: the cluster is in no state for this.
+    #[must_use]
+    pub fn change_refused(message: impl Into<String>) -> Self {
+        Self::new(Code::ChangeRefused, message)
+    }
+
+    /// 503, if the cluster group decides nothing now.
+    #[must_use]
+    pub fn of_group(cluster: &Cluster, survey: &Survey) -> Option<Self> {
+        let (what, advice) = group_words(cluster, survey)?;
+        Some(Self::new(Code::Unavailable, format!("{what}; {advice}")))
+    }
+
+    /// Why a change request is not proposed.
+    #[must_use]
+    pub fn of_objection(objection: Objection, cluster: &Cluster) -> Self {
+        match objection {
+            Objection::NoMember(name) => Self::new(
+                Code::NotFound,
+                format!("no member is named '{name:.253}'; `torc cluster status` lists them"),
+            ),
+            Objection::NamedTwice(name) => Self::bad_request(format!("the change names {name} twice; name it once")),
+            Objection::Running(name) => Self::change_refused(format!(
+                "{name} is running, and removing it could lose writes; `torc cluster leave {name}` hands its data over \
+                 first"
+            )),
+            Objection::Away(name) => Self::change_refused(format!(
+                "{name} does not answer, so it can neither give nor take copies; start it, or if it is lost: torc \
+                 cluster remove {name}"
+            )),
+            Objection::InDoubt(name) => Self::change_refused(format!(
+                "{name} does not answer this node, but is not known to be dead; ask again later, or ask another node"
+            )),
+            Objection::Obstacle(obstacle) => {
+                let (what, advice) = obstacle_words(cluster, obstacle);
+                Self::change_refused(format!("{what}; {advice}"))
+            }
+            Objection::Refused(refusal) => refusal.into(),
+        }
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let (code, advice) = match refusal {
+            Refusal::Stale => (Code::RingChanged, "; look at a new plan, and ask again"),
+            Refusal::Moving => (Code::ChangeRefused, "; ask again after `torc cluster wait`"),
+            Refusal::TooFewNodes => (
+                Code::ChangeRefused,
+                "; add nodes first (`torc cluster status` shows their data centres)",
+            ),
+            Refusal::Unknown => (Code::NotFound, "; it was removed in the meantime"),
+            Refusal::Bucket(Flaw::Fixed(_) | Flaw::WholeOrSplit | Flaw::TooMany | Flaw::TooManyPlacements)
+            | Refusal::NameTaken
+            | Refusal::NotNext
+            | Refusal::TooOld => (Code::ChangeRefused, ""),
+            Refusal::Access(refusal) => return refusal.into(),
+            Refusal::Bucket(_) | Refusal::Unsound => (Code::BadRequest, ""),
+        };
+        Self::new(code, format!("{refusal}{advice}"))
+    }
+}
+
+impl From<access::Refusal> for Problem {
+    fn from(refusal: access::Refusal) -> Self {
+        let code = match refusal {
+            access::Refusal::BadName => Code::BadRequest,
+            access::Refusal::NoSuchUser => Code::NoSuchUser,
+            access::Refusal::NoSuchKey => Code::NotFound,
+            _ => Code::ChangeRefused,
+        };
+        Self::new(code, refusal.to_string())
+    }
+}
+
+/// What is in the way, and what to do.
+pub(super) type Words = (String, String);
+
+pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Words> {
+    if survey.reaches_majority() {
+        let what = "the cluster group finds no leader, so members and buckets can't change";
+        let advice = "start all nodes, or if most voters have lost their disks: torc cluster rescue";
+        return survey.is_leaderless.then(|| (what.into(), advice.into()));
+    }
+    let names = names_of(cluster, &survey.missing_voters).join(", ");
+    Some((
+        format!("the cluster group has no majority without {names}, so members and buckets can't change"),
+        format!("start {names}, or if that is impossible: torc cluster rescue"),
+    ))
+}
+
+pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
+    match obstacle {
+        Obstacle::TooFewNodes { wanted, left } => {
+            let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
+                its if its.copies() != wanted => None,
+                // Any node can hold a replica of it.
+                Wanted::Copies(_) if left == 0 => None,
+                Wanted::Copies(_) => Some(bucket.name.to_string()),
+                Wanted::ByDc(by_dc) => {
+                    let dcs = Vec::from_iter(by_dc.keys().map(|dc| &**dc));
+                    Some(format!("{} in {}", bucket.name, dcs.join(" and ")))
+                }
+            };
+            let names = Vec::from_iter(cluster.buckets().filter_map(name_if_meant)).join(", ");
+            let copies = if wanted == 1 { "copy" } else { "copies" };
+            (
+                format!("a bucket wants {wanted} {copies} ({names}), and the nodes that stay can hold {left}"),
+                "add nodes that can hold it, let fewer leave, or change its --n or --placement with `torc bucket set`"
+                    .into(),
+            )
+        }
+        Obstacle::Full { node, bytes, free } => {
+            let (name, bytes, free) = (name_of(cluster, node), bytes.div_ceil(1 << 20), free >> 20);
+            (
+                format!("{name} would have to take about {bytes} MiB, and its disk has room for {free} MiB"),
+                format!("free space on {name}, add nodes, or shift the shares with `torc cluster set-capacity`"),
+            )
+        }
+        Obstacle::Away { node } => {
+            let name = name_of(cluster, node);
+            (format!("{name} is to get copies, and is away"), bring_back(&name))
+        }
+    }
+}
+
+pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
+    let (what, advice) = match duty {
+        Duty::Give => ("is to give them, and is away", bring_back(name)),
+        Duty::Take => ("is to take them, and is away", bring_back(name)),
+        Duty::Stay => ("is one of their replicas, and is away", bring_back(name)),
+        Duty::Clear => ("is to clear them out, and is away", bring_back(name)),
+        Duty::FreeSpace => (
+            "is to take them, and its disk is full",
+            format!("free space on {name}, or: torc cluster abort"),
+        ),
+    };
+    (format!("{}: {name} {what}", partitions(count as usize)), advice)
+}
+
+pub(super) fn vote_words(name: &str) -> Words {
+    (
+        format!("a leaver keeps its vote while {name} is away"),
+        bring_back(name),
+    )
+}
+
+fn bring_back(name: &str) -> String {
+    format!("start {name}, or if it is lost: torc cluster replace {name} (or remove {name})")
+}
+
+/// `GET /v1/cluster/may_stop`: 409 if waiting does not help, 503 if it may.
+#[must_use]
+pub fn may_stop(node: &Node) -> HttpReply {
+    may_stop_together(node, &[node.id()], &name_of(node.ring().cluster(), node.id()))
+}
+
+/// `GET /v1/cluster/machine_may_stop`: the same for all nodes on this one's machine at once.
+#[must_use]
+pub fn machine_may_stop(node: &Node) -> HttpReply {
+    let cluster = node.ring().cluster();
+    if !cluster.has_feature(features::UPKEEP) {
+        return Problem::change_refused(MACHINES_UNKNOWN).reply();
+    }
+    let machine = cluster.member(node.id()).map_or("", |member| member.machine());
+    may_stop_together(node, &cluster.nodes_beside(node.id()), &format!("machine {machine}"))
+}
+
+/// `name` is what a refusal calls these nodes.
+fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
+    let (survey, ring, groups) = (node.survey(), node.ring(), node.groups());
+    let needed = |survey: &Survey| {
+        let verdict = survey.may_stop(stopping, ring);
+        verdict
+            .and_then(|()| survey.groups_may_lose(stopping, &groups, ring))
+            .err()
+    };
+    let cluster = ring.cluster();
+    let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
+    let code = if lasting.is_some() {
+        Code::ChangeRefused
+    } else {
+        Code::Unavailable
+    };
+    let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&survey)) else {
+        return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
+    };
+    let why = if unfit.is_empty() && stopping.len() > 1 {
+        "it needs the copies there even while all other nodes run; give it three copies on three machines".into()
+    } else if unfit.is_empty() && bucket.mode == Mode::Consistent {
+        "its majority needs this copy even while all other nodes run; give it three copies".into()
+    } else if unfit.is_empty() {
+        "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
+    } else if unfit.iter().all(|replica| cluster.was_removed(*replica)) {
+        let removed = names_of(cluster, &unfit).join(", ");
+        format!("the copies of {removed} are not replaced yet; `torc cluster status` shows how far that is")
+    } else {
+        format!(
+            "other replicas are away, full or not ready; wait for {}",
+            names_of(cluster, &unfit).join(", ")
+        )
+    };
+    let bucket = &bucket.name;
+    Problem::new(
+        code,
+        format!("requests to bucket '{bucket}' would fail without {name}: {why}"),
+    )
+    .reply()
+}
+
+/// The best that waiting for other nodes can bring.
+fn all_ready(cluster: &Cluster) -> Survey {
+    let ready = Usage {
+        is_ready: true,
+        ..Usage::default()
+    };
+    Survey {
+        usage: cluster.members().map(|(id, _)| (id, ready)).collect(),
+        ..Survey::default()
+    }
+}
+
+/// True if no bucket is about to get more replicas or voters.
+fn will_stay(cluster: &Cluster, groups: &[GroupView]) -> bool {
+    let has_its_voters = |group: &GroupView| group.electorate().len() >= group.replicas.len();
+    matches!(cluster.phase(), Phase::Settled | Phase::Aborted)
+        && cluster.is_at_rest()
+        && groups.iter().all(has_its_voters)
+}

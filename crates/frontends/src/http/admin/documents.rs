@@ -1,0 +1,155 @@
+//! Builds the documents about buckets and the ring.
+
+use torc_core::base::id::{NodeId, Place};
+use torc_core::cluster::ring::{Ring, placement_hash};
+use torc_core::cluster::{self, Stage};
+use torc_core::consistent::places_of;
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, PipelineOrder, StorageClass};
+
+use crate::http::api::{
+    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope, PartitionRow,
+    PartitionsView, PlacementView, RingView, StorageKind,
+};
+use crate::http::encoding::names;
+use crate::http::reply::HttpReply;
+use crate::http::reply::problem::Problem;
+
+impl BucketsView {
+    /// All buckets of a catalog, which does not know the tables.
+    #[must_use]
+    pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
+        let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
+        let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
+        let pool = buckets.extract_if(.., |bucket| bucket.name == POOL).next();
+        Self {
+            buckets,
+            pool,
+            tables: None,
+            tables_error: None,
+        }
+    }
+}
+
+impl BucketView {
+    /// One bucket on this ring.
+    #[must_use]
+    pub fn of(bucket: &Bucket, ring: &Ring) -> Self {
+        Self {
+            name: bucket.name.to_string(),
+            mode: match bucket.mode {
+                Mode::Available => BucketMode::Available,
+                Mode::Consistent => BucketMode::Consistent,
+            },
+            n: ring.copies(bucket.id),
+            n_wanted: bucket.n,
+            r: bucket.r.as_text(),
+            w: bucket.w.as_text(),
+            conflict: match bucket.conflict {
+                Conflict::Siblings => ConflictRule::Siblings,
+                Conflict::Lww => ConflictRule::Lww,
+            },
+            durability: match bucket.durability {
+                Durability::Synced => DurabilityLevel::Synced,
+                Durability::Buffered => DurabilityLevel::Buffered,
+            },
+            storage: match bucket.storage {
+                StorageClass::Disk => StorageKind::Disk,
+                StorageClass::Memory => StorageKind::Memory,
+            },
+            ttl: bucket.ttl_seconds,
+            value_bytes_max: bucket.value_bytes_max,
+            siblings_max: bucket.siblings_max,
+            bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
+            eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
+            groups: Some(bucket.groups).filter(|groups| *groups > 0),
+            pipeline_order: (bucket.pipeline_order == PipelineOrder::Key).then_some(OrderScope::Key),
+            placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
+            items: None,
+            bytes: None,
+        }
+    }
+}
+
+impl MoveView {
+    fn all((partition, bucket): Place, ring: &Ring) -> Option<Vec<Self>> {
+        let (part, placement) = (ring.part((partition, bucket))?, ring.placement_of(bucket)?);
+        let name = |node: Option<NodeId>| node.map(|node| names::node(node, ring));
+        let view = |stage, source, target| Self {
+            stage,
+            source: name(source),
+            target: name(target),
+        };
+        let changing = part.change.map(|change| match change.stage {
+            Stage::Joining => view(MoveStage::Joining, change.source, change.target),
+            Stage::Leaving => view(MoveStage::Leaving, change.source, change.target),
+        });
+        let planned = ring.cluster().moves(cluster::PartId { placement, partition });
+        let planned = planned
+            .iter()
+            .map(|next| view(MoveStage::Copying, next.source, next.target));
+        let former = part
+            .former
+            .iter()
+            .map(|node| view(MoveStage::Clearing, Some(*node), None));
+        Some(changing.into_iter().chain(planned).chain(former).collect())
+    }
+}
+
+impl RingView {
+    /// A key's preference list. A consistent bucket's key is on its group's nodes, and has no fallbacks.
+    #[must_use]
+    pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
+        let of_key = ring.partitions().of_hash(placement_hash(&bucket.name, key));
+        let partition = places_of(ring, bucket.id, Some(key))
+            .first()
+            .map_or(of_key, |place| place.0);
+        let preference = ring.preference_list((partition, bucket.id));
+        Self {
+            partition: partition.0,
+            moves: MoveView::all((partition, bucket.id), ring).unwrap_or_default(),
+            ring_epoch: ring.epoch().number,
+            replicas: preference
+                .replicas
+                .iter()
+                .map(|replica| names::node(replica.node, ring))
+                .collect(),
+            fallbacks: preference
+                .fallbacks
+                .iter()
+                .filter(|_| bucket.mode == Mode::Available)
+                .map(|&node| names::node(node, ring))
+                .collect(),
+        }
+    }
+}
+
+impl PartitionsView {
+    /// Where a bucket's partitions are on this ring.
+    #[must_use]
+    pub fn of(bucket: &Bucket, ring: &Ring) -> Self {
+        let places = match bucket.mode {
+            Mode::Consistent => places_of(ring, bucket.id, None),
+            Mode::Available => Vec::from_iter(ring.partitions().all().map(|partition| (partition, bucket.id))),
+        };
+        let row = |place: Place| PartitionRow {
+            partition: place.0.0,
+            replicas: Vec::from_iter(
+                ring.replica_slice(place)
+                    .iter()
+                    .map(|replica| names::node(replica.node, ring)),
+            ),
+            moves: MoveView::all(place, ring).unwrap_or_default(),
+        };
+        Self {
+            bucket: bucket.name.to_string(),
+            ring_epoch: ring.epoch().number,
+            partitions: places.into_iter().map(row).collect(),
+        }
+    }
+}
+
+impl From<Problem> for HttpReply {
+    fn from(problem: Problem) -> Self {
+        problem.reply()
+    }
+}

@@ -1,0 +1,333 @@
+//! Request planning: turns data requests into commands, by looking up the bucket, decoding the key and reading the
+//! headers.
+
+use bytes::Bytes;
+use http::HeaderMap;
+use http::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
+use torc_core::base::id::ClientRequestId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Record, Value, codec, token};
+use torc_core::model::command::{
+    Command, Get, Import, Inspect, Keys, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Target, Ttl,
+};
+use torc_core::model::seal::Seal;
+use torc_redis::Piece;
+
+use crate::http::data::rendering::{Kind, Rendering};
+use crate::http::encoding::json::OCTET_STREAM;
+use crate::http::encoding::percent;
+use crate::http::reply::names;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::request::query::Query;
+use crate::http::route::{Planned, Request};
+
+/// `GET /v1/kv/{bucket}/{key}`.
+pub(crate) fn get(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let (_, echoed) = request_id(request.headers)?;
+    let wants_json = wants_json(request.headers);
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    Ok(Planned {
+        command: Command::Get(Get { target, options }),
+        rendering: Rendering::new(Kind::Value { wants_json, seal }, echoed, request.is_head),
+    })
+}
+
+/// `PUT /v1/kv/{bucket}/{key}`.
+pub(crate) fn put(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    refuse_conditions(&bucket, request.headers)?;
+    let ttl = query
+        .ttl_seconds
+        .map_or(Ttl::BucketDefault, |seconds| ttl_at(request.now, seconds));
+    let value = Value {
+        data: request.body.clone(),
+        content_type: content_type(request.headers)?,
+    };
+    let options = query.options()?;
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    let context = context(&seal, request)?.unwrap_or(PutContext::Blind);
+    write(target, PutAction::Value(value, ttl), context, options, seal, request)
+}
+
+/// `DELETE /v1/kv/{bucket}/{key}`.
+pub(crate) fn delete(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    refuse_conditions(&bucket, request.headers)?;
+    let options = query.options()?;
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    let context = delete_context(&bucket, context(&seal, request)?, query.blind)?;
+    write(target, PutAction::Delete, context, options, seal, request)
+}
+
+/// What a delete replaces. In a siblings bucket a delete that has seen nothing would only add a tombstone beside the
+/// values: it must be asked for by name.
+pub(crate) fn delete_context(
+    bucket: &Bucket,
+    context: Option<PutContext>,
+    is_blind: bool,
+) -> Result<PutContext, Problem> {
+    match context {
+        Some(_) if is_blind => Err(Problem::new(
+            Code::BadContext,
+            "blind=true says that there is no context, and one is given; leave one of them out",
+        )),
+        Some(context) => Ok(context),
+        None if bucket.conflict == Conflict::Siblings && !is_blind => Err(Problem::new(
+            Code::BadContext,
+            "a delete in a bucket that keeps siblings removes what its context has seen, and none is given; GET the \
+                 key and send its Torc-Context, or say blind=true to add a tombstone beside what is there",
+        )),
+        None => Ok(PutContext::Blind),
+    }
+}
+
+/// `GET /v1/kv/{bucket}?key=…`.
+pub(crate) fn list(bucket: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let limit = query.limit();
+    let seal = request.seals.of_key(&bucket.sealed_name(), &query.key);
+    let command = Command::List(List {
+        bucket: bucket.id,
+        key: query.key,
+        prefix: query.prefix,
+        start: query.start,
+        limit,
+        options,
+    });
+    Ok(Planned {
+        command,
+        rendering: Rendering::new(Kind::SortKeys(seal), None, request.is_head),
+    })
+}
+
+/// `GET /v1/keys/{bucket}` and `GET /v1/records/{bucket}`: one page.
+pub(crate) fn keys(
+    bucket: &str,
+    want: fn(u32) -> KeysWant,
+    query: Query,
+    request: &Request<'_>,
+) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let want = want(query.limit());
+    let seal = request.seals.of_bucket(&bucket.sealed_name());
+    let start = if query.start.is_empty() {
+        KeysStart::Beginning
+    } else {
+        let name = seal.broken(&query.start).ok_or_else(bad_cursor)?;
+        KeysStart::At(query.start.slice_ref(name))
+    };
+    let command = Command::Keys(Keys {
+        bucket: bucket.id,
+        start,
+        want,
+        options,
+    });
+    Ok(Planned {
+        command,
+        rendering: Rendering::new(Kind::Keys(seal), None, request.is_head),
+    })
+}
+
+pub(crate) fn bad_cursor() -> Problem {
+    Problem::bad_request("the query parameter 'start' is no `next` that a page of this bucket gave; start without it")
+}
+
+/// `GET /v1/inspect/{bucket}/{key}`.
+pub(crate) fn inspect(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    let kind = Kind::Inspect {
+        bucket,
+        key: target.key.clone(),
+        sort: target.sort.clone(),
+        seal,
+    };
+    Ok(Planned {
+        command: Command::Inspect(Inspect { target, options }),
+        rendering: Rendering::new(kind, None, request.is_head),
+    })
+}
+
+/// `GET /v1/records/{bucket}/{key}`: what all replicas together hold, whole.
+pub(crate) fn export(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let target = target(&bucket, key, query.sort)?;
+    Ok(Planned {
+        command: Command::Inspect(Inspect { target, options }),
+        rendering: Rendering::new(Kind::Export, None, request.is_head),
+    })
+}
+
+/// `PUT /v1/records/{bucket}/{key}`.
+pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
+    let bucket = request.bucket(bucket)?;
+    let options = query.options()?;
+    let record = imported_record(&request.body, &bucket)?;
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    let command = Command::Import(Import {
+        records: vec![(target, record)],
+        options,
+    });
+    Ok(Planned {
+        command,
+        rendering: Rendering::new(Kind::Written(seal), None, request.is_head),
+    })
+}
+
+/// Decodes a record that a client brings to an available bucket.
+pub(crate) fn imported_record(stored: &Bytes, bucket: &Bucket) -> Result<Record, Problem> {
+    // More than the core will take, so that it can say what is wrong with a record that is only a little too large.
+    let items_max = 2 * bucket.siblings_max as usize + 500;
+    codec::read_within(stored, items_max).map_err(|error| {
+        if Piece::decode(stored).is_some() {
+            let text = format!(
+                "the record is of a consistent bucket, and '{}' is none; import it into one of its own \
+                kind",
+                bucket.name
+            );
+            return Problem::bad_request(text);
+        }
+        Problem::bad_request(format!(
+            "the body is no record in its stored form with at most {items_max} siblings, entries and requests: \
+             {error}; send one exactly as GET gave it"
+        ))
+    })
+}
+
+/// The moment `seconds` from now: fixed here, once, so that every replica and every retry of the forward stores the
+/// same.
+pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
+    Ttl::counted(seconds.saturating_mul(1_000), now)
+}
+
+/// The stored form of a content type. The default type is stored as none.
+pub(crate) fn content_type_of(text: &[u8]) -> Bytes {
+    match text {
+        b"application/json" => Bytes::from_static(b"application/json"),
+        b"text/plain" => Bytes::from_static(b"text/plain"),
+        _ if text == OCTET_STREAM.as_bytes() => Bytes::new(),
+        _ => Bytes::copy_from_slice(text),
+    }
+}
+
+fn write(
+    target: Target,
+    action: PutAction,
+    context: PutContext,
+    options: Options,
+    seal: Seal,
+    request: &Request<'_>,
+) -> Result<Planned, Problem> {
+    let (request_id, echoed) = request_id(request.headers)?;
+    Ok(Planned {
+        command: Command::Put(Put {
+            target,
+            action,
+            context,
+            request: request_id,
+            options,
+        }),
+        rendering: Rendering::new(Kind::Written(seal), echoed, request.is_head),
+    })
+}
+
+pub(crate) fn target(bucket: &Bucket, key: &str, sort: Bytes) -> Result<Target, Problem> {
+    let key = percent::decode(key).map_err(|error| Problem::bad_request(format!("the key: {error}")))?;
+    Ok(Target {
+        bucket: bucket.id,
+        key,
+        sort,
+    })
+}
+
+/// The one value of a header.
+pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a HeaderValue>, Problem> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next();
+    if values.next().is_some() {
+        return Err(Problem::bad_request(format!(
+            "the header {name} is given more than once"
+        )));
+    }
+    Ok(first)
+}
+
+/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it
+/// knows is no preference.
+pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
+    let mut values = headers.get_all(ACCEPT).iter();
+    let is_json = |value: &HeaderValue| {
+        let mut parts = value.as_bytes().split(|&byte| byte == b';').map(<[u8]>::trim_ascii);
+        let is_charset = |part: &[u8]| part.to_ascii_lowercase().starts_with(b"charset=") && !part.contains(&b',');
+        parts
+            .next()
+            .is_some_and(|kind| kind.eq_ignore_ascii_case(b"application/json"))
+            && parts.all(is_charset)
+    };
+    values.next().is_some_and(is_json) && values.next().is_none()
+}
+
+fn context(seal: &Seal, request: &Request<'_>) -> Result<Option<PutContext>, Problem> {
+    let value = only(request.headers, &names::TORC_CONTEXT)?;
+    value
+        .map(|value| context_of(value.as_bytes(), seal, request))
+        .transpose()
+}
+
+/// Decodes a client's context, which must carry this record's seal.
+pub(crate) fn context_of(token: &[u8], seal: &Seal, request: &Request<'_>) -> Result<PutContext, Problem> {
+    let context = token::decode(token, seal, request.now).map_err(|error| {
+        let text = format!("{error}; read the key again and send the context that this answer gives");
+        Problem::new(Code::BadContext, text)
+    })?;
+    Ok(PutContext::Seen(context))
+}
+
+/// The client's request id, and the header value to echo.
+pub(crate) fn request_id(headers: &HeaderMap) -> Result<(Option<ClientRequestId>, Option<HeaderValue>), Problem> {
+    let Some(value) = only(headers, &names::TORC_REQUEST_ID)? else {
+        return Ok((None, None));
+    };
+    match value.to_str().ok().and_then(ClientRequestId::parse) {
+        Some(id) => Ok((Some(id), Some(value.clone()))),
+        None => Err(Problem::bad_request(
+            "Torc-Request-Id can be 1 to 64 of A-Z, a-z, 0-9, '_' and '-'",
+        )),
+    }
+}
+
+pub(crate) fn content_type(headers: &HeaderMap) -> Result<Bytes, Problem> {
+    let value = only(headers, &CONTENT_TYPE)?;
+    Ok(value.map_or_else(Bytes::new, |value| content_type_of(value.as_bytes())))
+}
+
+/// Conditions need consensus on the current value, which an available bucket never has.
+fn refuse_conditions(bucket: &Bucket, headers: &HeaderMap) -> Result<(), Problem> {
+    let name = [IF_MATCH, IF_NONE_MATCH]
+        .into_iter()
+        .find(|name| headers.contains_key(name));
+    name.map_or(Ok(()), |name| {
+        Err(needs_agreement(&format!("the header {name}"), bucket))
+    })
+}
+
+/// 409 for what an available bucket can't do.
+pub(crate) fn needs_agreement(what: &str, bucket: &Bucket) -> Problem {
+    let text = format!(
+        "{what} needs agreement, and bucket '{}' is available; use a consistent bucket such as 'strong'",
+        bucket.name
+    );
+    Problem::new(Code::WrongMode, text)
+}

@@ -1,0 +1,268 @@
+//! Rendering: turns an outcome into the HTTP reply, with status, headers, and raw bytes or JSON.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use http::header::{CACHE_CONTROL, HeaderValue};
+use http::{Method, StatusCode};
+use torc_core::base::limits::GATHER_BYTES_MAX;
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::codec;
+use torc_core::model::outcome::{
+    Answered, Cause, Certainty, Failure, Found, Inspected, InspectedState, KeysPage, Listed, Outcome, Written,
+};
+use torc_core::model::seal::Seal;
+
+use crate::http::data::batch::{self, Slot};
+use crate::http::data::consistent::Awaited;
+use crate::http::data::{import, inspect};
+use crate::http::encoding::names::NodeNames;
+use crate::http::encoding::{dates, json};
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::reply::{HttpReply, names};
+
+/// What a client is waiting for.
+#[derive(Debug)]
+pub struct Rendering {
+    kind: Kind,
+    request_id: Option<HeaderValue>,
+    is_head: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Kind {
+    Value {
+        wants_json: bool,
+        seal: Seal,
+    },
+    Written(Seal),
+    /// With the seal of the partition key.
+    SortKeys(Seal),
+    /// With that of the bucket.
+    Keys(Seal),
+    Batch(Vec<Slot>),
+    /// Anything in a consistent bucket.
+    Call(Awaited),
+    Export,
+    /// So many records.
+    Imported(usize),
+    Inspect {
+        bucket: Arc<Bucket>,
+        key: Bytes,
+        sort: Bytes,
+        seal: Seal,
+    },
+}
+
+impl Rendering {
+    pub(crate) fn new(kind: Kind, request_id: Option<HeaderValue>, is_head: bool) -> Self {
+        Self {
+            kind,
+            request_id,
+            is_head,
+        }
+    }
+
+    /// The first operation of a batch that the client's grants forbid.
+    #[must_use]
+    pub fn forbidden(&self) -> Option<&Problem> {
+        let Kind::Batch(slots) = &self.kind else { return None };
+        slots.iter().find_map(|slot| match slot {
+            Slot::Refused(problem) if problem.code == Code::Forbidden => Some(problem),
+            Slot::Refused(_) | Slot::Asked(_) | Slot::Called(_) => None,
+        })
+    }
+
+    /// # Panics
+    /// If `outcome` is not one of the command that this was planned with: that is the caller's bug.
+    #[must_use]
+    pub fn reply(self, outcome: Outcome, nodes: &impl NodeNames) -> HttpReply {
+        let mut reply = match (self.kind, outcome) {
+            (Kind::Batch(slots), Outcome::Batch(outcomes)) => batch::reply(slots, outcomes, GATHER_BYTES_MAX, nodes),
+            (Kind::Call(awaited), outcome) => awaited.reply(outcome),
+            (kind, Outcome::Failed(failure)) => failed(&kind, failure).reply(),
+            (Kind::Value { wants_json, seal }, Outcome::Found(found)) => value(*found, wants_json, &seal, nodes),
+            (Kind::Written(seal), Outcome::Written(written)) => acknowledged(&written, &seal),
+            (Kind::SortKeys(seal), Outcome::Listed(listed)) => sort_keys(&listed, &seal, nodes),
+            (Kind::Keys(seal), Outcome::Keys(page)) => keys(&page, &seal),
+            (Kind::Imported(count), outcome) => import::reply(outcome, count),
+            (Kind::Export, Outcome::Inspected(inspected)) => exported(&inspected),
+            (
+                Kind::Inspect {
+                    bucket,
+                    key,
+                    sort,
+                    seal,
+                },
+                Outcome::Inspected(inspected),
+            ) => inspect::reply(&bucket, &key, &sort, &inspected, &seal, nodes),
+            (kind, outcome) => panic!("{outcome:?} is no outcome of what was asked ({kind:?})"),
+        };
+        if let Some(id) = self.request_id {
+            reply.headers.push((names::TORC_REQUEST_ID.clone(), id));
+        }
+        if self.is_head {
+            return reply.for_method(&Method::HEAD);
+        }
+        reply
+    }
+}
+
+/// A read's outcome is never unknown: it changed nothing.
+fn failed(kind: &Kind, failure: Failure) -> Problem {
+    let certainty = match kind {
+        Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) | Kind::Imported(_) => failure.certainty,
+        Kind::Value { .. } | Kind::SortKeys(_) | Kind::Keys(_) | Kind::Export | Kind::Inspect { .. } => {
+            Certainty::NotApplied
+        }
+    };
+    Problem::from(Failure {
+        cause: failure.cause,
+        certainty,
+    })
+}
+
+/// 404 for a key that holds nothing to show.
+pub(crate) fn nothing_there(found: &Found) -> Problem {
+    let message = if found.is_hash {
+        "the key is a Redis hash: HGETALL shows its fields, and GET /v1/kv/{bucket}?key=… lists them"
+    } else if found.tombstones > 0 {
+        "the key was deleted or has expired"
+    } else {
+        "the key was never written"
+    };
+    Problem::new(Code::NotFound, message)
+}
+
+fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) -> HttpReply {
+    let mut reply = match &found.siblings[..] {
+        [] => nothing_there(&found).reply(),
+        [only] if !wants_json => HttpReply::stored(&only.value.content_type, only.value.data.clone()),
+        siblings => {
+            let status = if wants_json || siblings.len() == 1 {
+                StatusCode::OK
+            } else {
+                StatusCode::MULTIPLE_CHOICES
+            };
+            let mut body = String::with_capacity(256);
+            body.push('{');
+            json::push_found(&found, seal, nodes, &mut body);
+            body.push('}');
+            HttpReply::json(status, body)
+        }
+    };
+    if !found.siblings.is_empty() {
+        reply.push_vary();
+    }
+    // Browsers keep a 300 for ever unless they are told otherwise.
+    if reply.status == StatusCode::MULTIPLE_CHOICES {
+        reply
+            .headers
+            .push((CACHE_CONTROL, HeaderValue::from_static("no-cache")));
+    }
+    if let Some(context) = &found.context {
+        reply.push_context(context, seal);
+    }
+    reply.push_answered(found.answered);
+    if let [only] = &found.siblings[..]
+        && let Some(at) = only.expires_at
+    {
+        let text = HeaderValue::try_from(dates::rfc3339(at)).expect("a date is a legal header value");
+        reply.headers.push((names::TORC_EXPIRES.clone(), text));
+    }
+    reply
+}
+
+/// The record that all replicas hold together, in its stored form. More than half of them must have answered: an export
+/// of less could be an old state of the key.
+fn exported(inspected: &Inspected) -> HttpReply {
+    let spoke = |state: &InspectedState| matches!(state, InspectedState::Record(_) | InspectedState::Absent);
+    let n = inspected.replicas.len() as u8;
+    let answered = inspected
+        .replicas
+        .iter()
+        .filter(|replica| spoke(&replica.state))
+        .count() as u8;
+    let needed = n / 2 + 1;
+    if answered < needed {
+        return Problem::from(Failure::refused(Cause::NotEnoughReplicas { needed, answered, n })).reply();
+    }
+    let mut reply = match &inspected.merged {
+        Some(record) => HttpReply::stored(&Bytes::new(), codec::encode(record).into()),
+        None => Problem::new(Code::NotFound, "the key was never written").reply(),
+    };
+    reply.push_answered(Answered {
+        answered,
+        n,
+        sloppy: false,
+    });
+    reply
+}
+
+fn acknowledged(written: &Written, seal: &Seal) -> HttpReply {
+    let mut reply = HttpReply::empty(StatusCode::NO_CONTENT);
+    reply.push_context(&written.context, seal);
+    reply.push_answered(written.answered);
+    reply
+}
+
+fn sort_keys(listed: &Listed, seal: &Seal, nodes: &impl NodeNames) -> HttpReply {
+    let mut body = String::with_capacity(64 + listed.items.len() * 256);
+    body.push_str("{\"items\":[");
+    for (index, item) in listed.items.iter().enumerate() {
+        if index > 0 {
+            body.push(',');
+        }
+        body.push_str("{\"key\":");
+        json::push_key(&item.key, &mut body);
+        body.push_str(",\"sort\":");
+        json::push_key(&item.sort, &mut body);
+        body.push(',');
+        json::push_found(&item.found, &seal.over(&item.sort), nodes, &mut body);
+        body.push('}');
+    }
+    body.push_str("],\"next\":");
+    match &listed.next {
+        Some(sort) => json::push_key(sort, &mut body),
+        None => body.push_str("null"),
+    }
+    body.push('}');
+    let mut reply = HttpReply::json(StatusCode::OK, body);
+    reply.push_answered(listed.answered);
+    reply
+}
+
+fn keys(page: &KeysPage, seal: &Seal) -> HttpReply {
+    let mut body = String::with_capacity(64 + page.items.len() * 48);
+    body.push_str("{\"items\":[");
+    for (index, item) in page.items.iter().enumerate() {
+        if index > 0 {
+            body.push(',');
+        }
+        body.push_str("{\"key\":");
+        json::push_key(&item.key, &mut body);
+        body.push_str(",\"sort\":");
+        json::push_key(&item.sort, &mut body);
+        if let Some(record) = &item.record {
+            body.push_str(",\"record\":\"");
+            STANDARD.encode_string(codec::encode(record), &mut body);
+            body.push('"');
+        }
+        body.push('}');
+    }
+    body.push_str("],\"next\":");
+    match &page.next {
+        Some(name) => {
+            body.push('"');
+            URL_SAFE_NO_PAD.encode_string([name, &seal.of(name)[..]].concat(), &mut body);
+            body.push('"');
+        }
+        None => body.push_str("null"),
+    }
+    body.push('}');
+    let mut reply = HttpReply::json(StatusCode::OK, body);
+    reply.push_answered(page.answered);
+    reply
+}

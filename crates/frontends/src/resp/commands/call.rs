@@ -1,0 +1,235 @@
+//! The interface of command handlers: what a handler sees, and the plan that it returns.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::access::{Need, allows};
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Target};
+use torc_core::model::keyspace::{ExpiryChange, Update, Want};
+use torc_core::model::seal::Seal;
+
+use crate::resp::access;
+use crate::resp::answer::{Answer, Gather, Gathering, StringPart};
+use crate::resp::consistent::job::Run;
+use crate::resp::host::scope::Scope;
+use crate::resp::host::{Host, ServerFacts};
+use crate::resp::pipeline::{Order, Slots};
+use crate::resp::session::{Replying, Session, Transaction, target};
+use crate::resp::table::CommandSpec;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
+
+/// The steps of work that the node's facts count, and that each client in them adds.
+const FACTS_STEPS: usize = 8_192;
+const CLIENT_STEPS: usize = 64;
+
+/// A command at the front of the connection's input.
+pub(crate) struct Call<'a> {
+    pub spec: &'static CommandSpec,
+    /// Its words.
+    pub args: Args<'a>,
+    pub session: &'a mut Session,
+    pub host: &'a mut dyn Host,
+    /// The commands before this one that have no reply yet.
+    pub slots: &'a Slots,
+    /// Where a handler writes the answer that it gives itself.
+    pub reply: Writer<'a>,
+}
+
+/// What becomes of a command.
+#[derive(Debug)]
+pub(crate) enum Plan {
+    /// The handler wrote the answer.
+    Replied,
+    /// The handler wrote the answer; nothing is read after this command.
+    RepliedLast,
+    /// On one key: after what is under way on that key, beside the rest.
+    Key(Command, Answer),
+    /// On many keys: after all that came before, and before all that follows.
+    Barrier(Command, Answer),
+    /// As `Barrier`, but nothing is asked of the core.
+    Pause(Answer),
+    /// EXEC in an available bucket: these commands as one barrier.
+    Transaction(Transaction),
+    /// A job of its own for a consistent bucket.
+    Job(Run),
+    /// CLIENT REPLY.
+    Replying(Replying),
+}
+
+impl Call<'_> {
+    /// The connection's bucket.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn bucket(&mut self) -> Result<&Arc<Bucket>, Refused> {
+        self.session.bucket(self.host.catalog())
+    }
+
+    /// The connection's bucket, if there is one that lists may show to this client.
+    pub(crate) fn visible_bucket(&mut self) -> Option<Arc<Bucket>> {
+        self.session.visible_bucket(self.host).cloned()
+    }
+
+    /// The connection's bucket, if it is consistent and the client may read it.
+    pub(crate) fn consistent_bucket(&mut self) -> Option<BucketId> {
+        self.session.readable_consistent_bucket(self.host)
+    }
+
+    /// What the node says about itself.
+    pub(crate) fn facts(&mut self) -> ServerFacts {
+        let facts = self.host.facts();
+        self.session.steps += FACTS_STEPS + CLIENT_STEPS * facts.clients.len();
+        facts
+    }
+
+    /// The refusal of what only a consistent bucket can do.
+    pub(crate) fn needs_agreement(&mut self, what: &str) -> Refused {
+        self.session.needs_agreement(what, self.host)
+    }
+
+    /// For a form of a command that needs more than its row says.
+    ///
+    /// # Errors
+    /// NOPERM.
+    pub(crate) fn need(&mut self, need: Need<'_>) -> Result<(), Refused> {
+        let decided = allows(&self.host.identity().rights, need);
+        decided
+            .map(drop)
+            .map_err(|denied| access::refusal(self.spec, &denied, self.host))
+    }
+
+    /// # Errors
+    /// Some member lacks the feature.
+    pub(crate) fn need_feature(&self, feature: u64, what: &str) -> Result<(), Refused> {
+        let refused = || Refused::of(format!("ERR {what} works once all nodes are upgraded"));
+        self.host.has_feature(feature).then_some(()).ok_or_else(refused)
+    }
+
+    /// The key in word `index` of the connection's bucket.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn target(&mut self, index: usize) -> Result<Target, Refused> {
+        let key = self.args.bytes(index);
+        Ok(target(self.bucket()?.id, key))
+    }
+
+    /// The seal of the context of the key at word 1.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn seal(&mut self) -> Result<Seal, Refused> {
+        let bucket = Arc::clone(self.bucket()?);
+        Ok(self
+            .host
+            .seals()
+            .of_key(&bucket.sealed_name(), self.args.at(1))
+            .over(b""))
+    }
+
+    /// Where and how the command runs.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn scope(&mut self) -> Result<Scope, Refused> {
+        let bucket = self.bucket()?;
+        let (bucket, keeps_siblings) = (bucket.id, bucket.conflict == Conflict::Siblings);
+        Ok(Scope {
+            bucket,
+            keeps_siblings,
+            options: self.session.options,
+            command: self.spec.name,
+            since: self.host.now(),
+        })
+    }
+
+    /// A read of the record at word 1.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<Plan, Refused> {
+        let (scope, key) = (self.scope()?, self.args.bytes(1));
+        let answer = answer(scope.target(key.clone()));
+        Ok(Plan::Key(scope.get(key), answer))
+    }
+
+    /// A read of a part of the string at word 1. It is answered inline if the node has it in memory and no earlier
+    /// command on the key is still running.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn string(&mut self, part: StringPart) -> Result<Plan, Refused> {
+        let bucket = self.bucket()?.id;
+        let key = self.args.at(1);
+        if self.slots.may_start(Order::of_key(bucket, key)) {
+            let reply = &mut self.reply;
+            let mut show = |value: Option<&Bytes>| part.write(value, reply);
+            if self.host.show_now(bucket, key, &self.session.options, &mut show) {
+                return Ok(Plan::Replied);
+            }
+        }
+        self.get(|target| Answer::String(part, target))
+    }
+
+    /// A read-modify-write of the key at word 1.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn update(&mut self, update: Update, answer: Answer) -> Result<Plan, Refused> {
+        let command = self.scope()?.update(self.args.bytes(1), update);
+        Ok(Plan::Key(command, answer))
+    }
+
+    /// A look at the key at word 1.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn view(&mut self, want: Want, answer: Answer) -> Result<Plan, Refused> {
+        let command = self.scope()?.view(self.args.bytes(1), want);
+        Ok(Plan::Key(command, answer))
+    }
+
+    /// All that the command names, part by part.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn gather(&mut self, what: Gathering) -> Result<(Command, Answer), Refused> {
+        let scope = self.scope()?;
+        Ok(Gather::start(what, scope, self.args))
+    }
+
+    /// The expiry of a write that names none.
+    ///
+    /// # Errors
+    /// NOBUCKET.
+    pub(crate) fn default_expiry(&mut self) -> Result<ExpiryChange, Refused> {
+        let seconds = self.bucket()?.ttl_seconds;
+        Ok(seconds.map_or(ExpiryChange::Clear, |seconds| {
+            let now = self.host.now();
+            ExpiryChange::At(Wall(now.0.saturating_add(seconds.saturating_mul(1_000))))
+        }))
+    }
+
+    /// The words from `first` on, each sharing the frame's memory.
+    pub(crate) fn words_from(&self, first: usize) -> Vec<Bytes> {
+        (first..self.args.len()).map(|index| self.args.bytes(index)).collect()
+    }
+
+    /// Redis's error for an unknown subcommand.
+    pub(crate) fn unknown_subcommand(&self) -> Refused {
+        let name = self.spec.name.to_uppercase();
+        let word = self.args.shown(1);
+        Refused::of(format!("ERR unknown subcommand '{word}'. Try {name} HELP."))
+    }
+
+    /// Redis's error for a subcommand with the wrong number of arguments.
+    pub(crate) fn subcommand_arity(&self) -> Refused {
+        let word = self.args.shown(1).to_lowercase();
+        Refused::arity(&format!("{}|{word}", self.spec.name))
+    }
+}

@@ -1,0 +1,176 @@
+//! Pub/sub commands. Channels belong to no bucket. Messages reach all nodes, and counts cover all nodes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::access::Need;
+use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
+
+use crate::resp::access;
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::matcher::keep_matching;
+use crate::resp::pubsub::channels::{Kind, NAME_BYTES_MAX, VISIT_STEPS};
+use crate::resp::pubsub::subscriber::Subscriber;
+use crate::resp::wire::refused::Refused;
+
+/// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
+pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    call.args.words().try_for_each(check_name)?;
+    with_subscriber(call, |call, subscriber, kind| {
+        let mut added = Vec::new();
+        for name in call.args.words().skip(1) {
+            match subscriber.add(kind, name) {
+                Ok(is_new) => added.extend(is_new.then_some(name)),
+                Err(refused) => {
+                    added.iter().for_each(|name| subscriber.remove(kind, name));
+                    return Err(refused);
+                }
+            }
+            confirm(call, subscriber, kind, Some(name));
+        }
+        Ok(Plan::Replied)
+    })
+}
+
+/// `UNSUBSCRIBE [channel …]`, `PUNSUBSCRIBE [pattern …]`, `SUNSUBSCRIBE [channel …]`
+pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    with_subscriber(call, |call, subscriber, kind| {
+        let mut names = call.words_from(1);
+        if names.is_empty() {
+            names.extend(subscriber.names(kind).iter().cloned());
+        }
+        if names.is_empty() {
+            confirm(call, subscriber, kind, None);
+        }
+        for name in &names {
+            subscriber.remove(kind, name);
+            // After the confirmation a client takes a message for the reply to its next command.
+            subscriber.write_messages(&mut call.reply, usize::MAX);
+            confirm(call, subscriber, kind, Some(name));
+        }
+        Ok(Plan::Replied)
+    })
+}
+
+/// The session has a subscriber only while it has subscriptions.
+fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &mut Subscriber, Kind) -> T) -> T {
+    let kind = match call.spec.name {
+        "psubscribe" | "punsubscribe" => Kind::Pattern,
+        "ssubscribe" | "sunsubscribe" => Kind::Shard,
+        _ => Kind::Channel,
+    };
+    let rights = call.host.identity().rights.clone();
+    let mut subscriber = match call.session.subscriber.take() {
+        Some(known) => {
+            known.set_rights(rights);
+            known
+        }
+        None => Subscriber::new(call.session.id, Arc::clone(&call.session.channels), rights),
+    };
+    let result = change(call, &mut subscriber, kind);
+    call.session.subscriber = (!subscriber.is_over()).then_some(subscriber);
+    result
+}
+
+fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: Kind, name: Option<&[u8]>) {
+    let count = match kind {
+        Kind::Channel | Kind::Pattern => subscriber.names(Kind::Channel).len() + subscriber.names(Kind::Pattern).len(),
+        Kind::Shard => subscriber.names(Kind::Shard).len(),
+    };
+    call.reply.push(3);
+    call.reply.bulk(call.spec.name.as_bytes());
+    call.reply.bulk_or_nil(name);
+    call.reply.integer(count as i64);
+}
+
+fn check_name(name: &[u8]) -> Result<(), Refused> {
+    if name.len() <= NAME_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Refused::of(format!(
+        "TOOLARGE the channel or pattern has {} bytes; {NAME_BYTES_MAX} are allowed",
+        name.len()
+    )))
+}
+
+/// `PUBLISH channel message`, `SPUBLISH channel message`
+pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let name = call.args.at(1);
+    check_name(name)?;
+    if let Some(refusal) = refusal_of_channel(name) {
+        return Err(Refused::of(refusal));
+    }
+    let (kind, prefix) = match call.spec.name {
+        "spublish" => (Kind::Shard, SHARD_CHANNEL_PREFIX),
+        _ => (Kind::Channel, &b""[..]),
+    };
+    let channel = Bytes::from([prefix, name].concat());
+    if !call.host.publish(&channel, call.args.at(2)) {
+        return Err(Refused::of(
+            "BUSY messages come faster than the node passes them on; send it again in a moment",
+        ));
+    }
+    let delivered = call.session.channels.deliver(&channel, call.args.at(2));
+    call.session.steps += call.session.channels.delivery_steps(delivered.visited);
+    call.session.lead_bytes += delivered.lead_bytes;
+    let roster = &call.session.channels.roster;
+    let mut elsewhere = roster.subscribers(kind, name);
+    if kind == Kind::Channel {
+        elsewhere += roster.matching(name, &mut call.session.steps);
+    }
+    call.reply.integer((delivered.subscribers + elsewhere) as i64);
+    Ok(Plan::Replied)
+}
+
+/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`. What is
+/// not granted has no subscribers.
+pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let subcommand = call.args.at(1).to_ascii_lowercase();
+    let kind = if subcommand.starts_with(b"shard") {
+        Kind::Shard
+    } else {
+        Kind::Channel
+    };
+    let (channels, host) = (&call.session.channels, &*call.host);
+    match (subcommand.as_slice(), call.args.len()) {
+        (b"channels" | b"shardchannels", 2 | 3) => {
+            let (mut names, pattern) = (channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"));
+            call.session.steps += names.len() * VISIT_STEPS;
+            names.retain(|name| access::has(host, Need::Subscribe(name)));
+            keep_matching(&mut names, |name| name, &[pattern], &mut call.session.steps).map_err(Refused::of)?;
+            call.reply.array(names.len());
+            for name in &names {
+                call.reply.bulk(name);
+            }
+        }
+        (b"numsub" | b"shardnumsub", words) => {
+            call.reply.array((words - 2) * 2);
+            for name in call.args.words().skip(2) {
+                call.reply.bulk(name);
+                let is_granted = access::has(host, Need::Subscribe(name));
+                call.reply.integer(if is_granted {
+                    channels.subscribers(kind, name) as i64
+                } else {
+                    0
+                });
+            }
+        }
+        (b"numpat", 2) => {
+            let patterns = channels.names(Kind::Pattern);
+            call.session.steps += patterns.len() * VISIT_STEPS;
+            let granted = patterns
+                .iter()
+                .filter(|pattern| access::has(host, Need::Pattern(pattern)));
+            call.reply.integer(granted.count() as i64);
+        }
+        (b"help", 2) => {
+            call.reply.array(3);
+            call.reply.simple("PUBSUB (CHANNELS|SHARDCHANNELS) [<pattern>]");
+            call.reply.simple("PUBSUB (NUMSUB|SHARDNUMSUB) [<channel> ...]");
+            call.reply.simple("PUBSUB NUMPAT");
+        }
+        (b"channels" | b"shardchannels" | b"numpat" | b"help", _) => return Err(call.subcommand_arity()),
+        _ => return Err(call.unknown_subcommand()),
+    }
+    Ok(Plan::Replied)
+}

@@ -1,0 +1,521 @@
+//! A Redis connection's state machine: bytes in, commands out, outcomes in, bytes out. A command starts as soon as the
+//! earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the
+//! connection takes no more input.
+
+mod admission;
+mod backlog;
+mod client_reply;
+mod counting;
+mod dispatch;
+mod jobs;
+mod memcached;
+mod memory;
+mod overflow;
+mod pubsub;
+mod reading;
+mod reply_size;
+mod tracking;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::BytesMut;
+use torc_core::base::features;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
+
+use crate::memcached::framing::Framer;
+use crate::resp::answer::{Answer, Joined, Next, Turn};
+use crate::resp::commands::call::Plan;
+use crate::resp::connection::reply_size::ReplySize;
+use crate::resp::consistent::job::Run;
+use crate::resp::host::{Host, Ticket};
+use crate::resp::mailbox::ClientOrder;
+use crate::resp::pipeline::{Order, ReplyLength, Slot, Slots, State};
+use crate::resp::pubsub::channels::Channels;
+use crate::resp::session::Session;
+use crate::resp::session::shared::Shared;
+use crate::resp::wire::parser::Parser;
+use crate::resp::wire::writer::{Protocol, Writer};
+use backlog::{Backlog, Step};
+pub(crate) use counting::DoneRequests;
+use jobs::Gathered;
+use overflow::Overflow;
+
+/// One client connection's protocol state.
+#[derive(Debug)]
+pub struct Connection {
+    session: Session,
+    parser: Parser,
+    /// Only for a client of memcached, which needs no parser.
+    framer: Option<Box<Framer>>,
+    slots: Slots,
+    reply_size: ReplySize,
+    gathered: Option<Gathered>,
+    /// How long the replies of its jobs were of late.
+    job_size: ReplySize,
+    /// Reserved for the replies of the current job.
+    reserved_bytes: usize,
+    has_given_up: bool,
+    /// How CLIENT UNBLOCK wants the blocking command to end.
+    unblocked: Option<ClientOrder>,
+    /// The last job got no answer from its bucket.
+    has_timed_out: bool,
+    overflow: Option<Overflow>,
+    unread_bytes_allowed: usize,
+    has_more_messages: bool,
+    backlog: Backlog,
+    output: BytesMut,
+    /// Within a turn: the output from here on is not sent, because of CLIENT REPLY.
+    muted_from: Option<usize>,
+    /// Replies on their way into a slot.
+    scratch: BytesMut,
+    /// Commands found in the input: bytes and arguments of each.
+    turn: Vec<(usize, usize)>,
+    held_bytes_max: usize,
+    /// Replies refused for lack of memory, for the caller to count.
+    over_budget: u64,
+    is_closing: bool,
+    speaks_http: bool,
+    /// The catalog from which `bulk_bytes_max` was computed.
+    catalog: Option<Arc<Catalog>>,
+    bulk_bytes_max: usize,
+}
+
+impl Connection {
+    /// A client that has just connected, and shares no channels with others.
+    #[must_use]
+    pub fn new(id: u64, address: String) -> Self {
+        Self::among(Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX)))), id, address)
+    }
+
+    /// A client that has just connected to a node, and shares this with its other clients.
+    #[must_use]
+    pub fn among(shared: Arc<Shared>, id: u64, address: String) -> Self {
+        Self {
+            session: Session::new(id, address, shared),
+            framer: None,
+            unblocked: None,
+            parser: Parser::default(),
+            slots: Slots::default(),
+            reply_size: ReplySize::default(),
+            gathered: None,
+            job_size: ReplySize::NOTHING,
+            reserved_bytes: 0,
+            has_given_up: false,
+            has_timed_out: false,
+            overflow: None,
+            unread_bytes_allowed: 0,
+            has_more_messages: false,
+            backlog: Backlog::default(),
+            output: BytesMut::new(),
+            muted_from: None,
+            scratch: BytesMut::new(),
+            turn: Vec::new(),
+            held_bytes_max: usize::MAX,
+            over_budget: 0,
+            is_closing: false,
+            speaks_http: false,
+            catalog: None,
+            bulk_bytes_max: 0,
+        }
+    }
+
+    /// Takes every whole command from the front of `input` and starts what may start. Leaves the rest in `input` once
+    /// [`Self::wants_input`] says no: call again with it when it says yes.
+    pub fn receive(&mut self, input: &mut BytesMut, host: &mut impl Host) {
+        self.session.steps = 0;
+        self.begin_muted();
+        self.run_backlog(host);
+        self.read_commands(input, host);
+        self.end_turn(host);
+        self.write_refusals();
+    }
+
+    /// Takes a command's outcome.
+    pub fn on_outcome(&mut self, ticket: Ticket, outcome: Outcome, host: &mut impl Host) {
+        self.begin_muted();
+        self.settle(ticket, outcome, host);
+        self.run_backlog(host);
+        self.end_turn(host);
+    }
+
+    /// Replies in the order of the requests; what is sent is taken off by the caller.
+    pub fn output(&mut self) -> &mut BytesMut {
+        &mut self.output
+    }
+
+    /// True if the connection is to be closed once the output is sent.
+    #[must_use]
+    pub fn is_closing(&self) -> bool {
+        self.is_closing && self.slots.is_empty()
+    }
+
+    /// True if the connection is closed because what came was HTTP: a page in somebody's browser may have tried to run
+    /// commands.
+    #[must_use]
+    pub fn speaks_http(&self) -> bool {
+        self.speaks_http
+    }
+
+    /// False while too much is under way, or nothing more is to be read.
+    #[must_use]
+    pub fn wants_input(&self) -> bool {
+        !self.is_closing && self.has_room() && !self.waits_for_replies()
+    }
+
+    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with
+    /// them.
+    #[must_use]
+    pub fn can_go_on(&self) -> bool {
+        self.has_job_to_start() || self.has_refusals_to_write() || (!self.backlog.is_empty() && self.wants_input())
+    }
+
+    /// Commands whose reply is not written yet.
+    #[must_use]
+    pub fn in_flight(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Continues with the backlog while the connection's bounds allow.
+    fn run_backlog(&mut self, host: &mut dyn Host) {
+        while !self.backlog.is_empty()
+            && (self.is_closing || self.has_room())
+            && !self.waits_for_replies()
+            && !self.must_pause()
+        {
+            match self.backlog.next() {
+                _ if self.is_closing => {}
+                Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),
+                Some(Step::Queued(transaction)) => self.backlog.unpack_first(transaction),
+                Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
+                Some(Step::EndOfSkip) => self.end_skip(),
+                Some(Step::Wait | Step::EndOfTransaction) | None => {}
+            }
+        }
+    }
+
+    /// True if the backlog can't go on before all that is under way is answered.
+    fn waits_for_replies(&self) -> bool {
+        self.backlog.waits() && (!self.slots.is_empty() || self.gathered.is_some())
+    }
+
+    /// Starts the next job if nothing is before it. Until then more commands may join it.
+    fn end_turn(&mut self, host: &mut dyn Host) {
+        if self.slots.is_empty() {
+            self.seal();
+        }
+        self.start_job(host);
+        self.drop_muted();
+        self.track_answered();
+        self.session
+            .mailbox
+            .is_blocked
+            .store(self.is_blocked() && self.unblocked.is_none(), Ordering::Relaxed);
+        self.session.flush_counts();
+    }
+
+    /// Does what a handler decided.
+    fn place(&mut self, plan: Plan, bytes: usize, host: &mut dyn Host) {
+        match plan {
+            Plan::Replied => self.keep_scratch(),
+            Plan::RepliedLast => {
+                self.keep_scratch();
+                self.is_closing = true;
+            }
+            Plan::Key(command, answer) => {
+                let (order, length) = (order_of(&command), length_of(&command));
+                let may_start = self.slots.may_start(order);
+                if may_start && let Some(outcome) = host.answer_now(&command) {
+                    return self.answered(order, answer, outcome, bytes, host);
+                }
+                let join = |waiting: &mut _, its_answer: &mut _| {
+                    host.has_feature(features::JOINED_HSETS) && Joined::join((waiting, its_answer), (&command, &answer))
+                };
+                if !may_start && self.slots.join_last(bytes + Joined::COMMAND_BYTES, join) {
+                    return;
+                }
+                let state = if may_start {
+                    host.submit(Ticket(self.slots.next_ticket()), command);
+                    State::Running
+                } else {
+                    State::Waiting(Some(Box::new(command)))
+                };
+                self.push(order, state, answer, bytes, length);
+            }
+            Plan::Barrier(command, answer) => {
+                let length = length_of(&command);
+                let state = State::Waiting(Some(Box::new(command)));
+                self.push(Order::BARRIER, state, answer, bytes, length);
+                self.release(false, host);
+            }
+            Plan::Pause(answer) => {
+                if matches!(answer, Answer::Errand(_)) {
+                    // It may change what the next commands mean.
+                    self.backlog.push_front(Step::Wait);
+                }
+                let length = ReplyLength::Short;
+                self.push(Order::BARRIER, State::Waiting(None), answer, bytes, length);
+                self.release(false, host);
+            }
+            Plan::Replying(wanted) => self.set_replying(wanted),
+            Plan::Transaction(transaction) => {
+                self.answer(|writer| writer.array(transaction.commands.len()));
+                self.backlog.begin_transaction(vec![Step::Queued(transaction)]);
+            }
+            Plan::Job(run) => self.push_job(Run {
+                came_at: Some(host.now()),
+                since_us: host.time_us(),
+                ..run
+            }),
+        }
+    }
+
+    /// Handles a command that had its outcome before it took a slot.
+    fn answered(&mut self, order: Order, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
+        let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
+        let is_front = self.slots.is_empty();
+        let out = if is_front { &mut self.output } else { &mut self.scratch };
+        let before = out.len();
+        let mut turn = Turn {
+            reply: Writer { out, protocol },
+            session: &mut self.session,
+            host: &mut *host,
+            room,
+            over_budget: &mut self.over_budget,
+        };
+        match answer.on(outcome, &mut turn) {
+            Next::Done => {
+                self.reserve_reply(is_front, before, false);
+                self.keep_scratch();
+            }
+            Next::Ask(command, answer) => {
+                let length = length_of(&command);
+                host.submit(Ticket(self.slots.next_ticket()), command);
+                self.push(order, State::Running, answer, bytes, length);
+            }
+            Next::Send(errand, answer) => {
+                host.send(Ticket(self.slots.next_ticket()), errand);
+                self.push(order, State::Running, answer, bytes, ReplyLength::Short);
+            }
+        }
+    }
+
+    fn push(&mut self, order: Order, state: State, answer: Answer, bytes: usize, length: ReplyLength) {
+        let protocol = self.session.protocol;
+        let bytes = bytes + answer.held_bytes();
+        self.slots.push(
+            order,
+            Slot {
+                state,
+                answer,
+                protocol,
+                bytes,
+                length,
+                is_in_parts: false,
+                begun: None,
+            },
+        );
+    }
+
+    fn settle(&mut self, ticket: Ticket, outcome: Outcome, host: &mut dyn Host) {
+        let Some(index) = self.slots.index_of(ticket.0) else {
+            return;
+        };
+        let slot = self.slots.slot(index);
+        if !matches!(slot.state, State::Running) {
+            return;
+        }
+        let answer = std::mem::replace(&mut slot.answer, Answer::Silent);
+        if let Answer::Job(run) = answer {
+            return self.settle_job(run, outcome, host);
+        }
+        let (protocol, reply_length, mut held) = (slot.protocol, slot.length, answer.held_bytes());
+        let room = self.room_for_reply(held);
+        let out = if index == 0 {
+            &mut self.output
+        } else {
+            &mut self.scratch
+        };
+        let before = out.len();
+        let has_changed = matches!(outcome, Outcome::Updated(..));
+        // One error can't stand for several replies.
+        let is_one_reply = !matches!(answer, Answer::Joined(_));
+        let scope = answer.scope().copied();
+        let mut turn = Turn {
+            reply: Writer { out, protocol },
+            session: &mut self.session,
+            host: &mut *host,
+            room,
+            over_budget: &mut self.over_budget,
+        };
+        let next = answer.on(outcome, &mut turn);
+        if let Next::Ask(_, answer) | Next::Send(_, answer) = &next {
+            let before_part = std::mem::replace(&mut held, answer.held_bytes());
+            self.slots.hold(index, before_part, held);
+            if self.has_room_for(held) {
+                return self.go_on_with(index, next, host);
+            }
+            self.refuse_reply(index == 0, before, false);
+        }
+        if let Some(scope) = scope.filter(|_| self.slots.slot(index).is_in_parts) {
+            host.has_run(&scope);
+        }
+        // It is in the reply now, or given up.
+        self.slots.hold(index, held, 0);
+        if reply_length == ReplyLength::Any {
+            let out = if index == 0 { &self.output } else { &self.scratch };
+            self.reply_size.note(out.len() - before);
+        }
+        if is_one_reply {
+            self.reserve_reply(index == 0, before, has_changed);
+        }
+        let out = if index == 0 { &self.output } else { &self.scratch };
+        self.session
+            .count_begun(self.slots.slot(index).begun.take(), &out[before..], host);
+        let order = self.slots.complete(index);
+        if index > 0 {
+            self.slots.keep(index, self.scratch.split().freeze());
+        }
+        if let Some(next) = (order != Order::BARRIER)
+            .then(|| self.slots.next_ready(order, index + 1))
+            .flatten()
+        {
+            self.start(next, host);
+        }
+        if index == 0 {
+            self.slots.pop();
+            self.release(order == Order::BARRIER, host);
+        }
+    }
+
+    /// Starts the next part of a slot's command.
+    fn go_on_with(&mut self, index: usize, next: Next, host: &mut dyn Host) {
+        let ticket = Ticket(self.slots.ticket_of(index));
+        let slot = self.slots.slot(index);
+        slot.is_in_parts = true;
+        match next {
+            Next::Ask(command, answer) => {
+                slot.answer = answer;
+                host.submit(ticket, command);
+            }
+            Next::Send(errand, answer) => {
+                slot.answer = answer;
+                host.send(ticket, errand);
+            }
+            Next::Done => {}
+        }
+    }
+
+    /// Sends replies that have come to the front, and starts what waited for a barrier or is one.
+    fn release(&mut self, mut barrier_is_done: bool, host: &mut dyn Host) {
+        loop {
+            while let Some(reply) = self.slots.pop_done() {
+                self.output.extend_from_slice(&reply);
+            }
+            let Some(slot) = self.slots.waiting_barrier() else {
+                break;
+            };
+            if matches!(slot.answer, Answer::Job(_)) {
+                return self.start_job(host);
+            }
+            let State::Waiting(command) = std::mem::replace(&mut slot.state, State::Running) else {
+                break;
+            };
+            if let Some(command) = command {
+                host.submit(Ticket(self.slots.ticket_of(0)), *command);
+                return;
+            }
+            let answer = std::mem::replace(&mut slot.answer, Answer::Told);
+            if let Answer::Errand(errand) = answer {
+                return host.send(Ticket(self.slots.ticket_of(0)), *errand);
+            }
+            let protocol = slot.protocol;
+            let out = &mut self.output;
+            answer.without_outcome(&mut Writer { out, protocol }, &self.session);
+            self.session.count_begun(slot.begun.take(), b"", host);
+            self.slots.complete(0);
+            self.slots.pop();
+            barrier_is_done = true;
+        }
+        if barrier_is_done {
+            let mut from = 0;
+            while let Some(index) = self.slots.next_released(from) {
+                self.start(index, host);
+                from = index + 1;
+            }
+        }
+    }
+
+    fn start(&mut self, index: usize, host: &mut dyn Host) {
+        let ticket = Ticket(self.slots.ticket_of(index));
+        let slot = self.slots.slot(index);
+        if let State::Waiting(Some(command)) = std::mem::replace(&mut slot.state, State::Running) {
+            host.submit(ticket, *command);
+        }
+    }
+
+    fn answer(&mut self, write: impl FnOnce(&mut Writer<'_>)) {
+        self.seal();
+        let protocol: Protocol = self.session.protocol;
+        let out = if self.slots.is_empty() {
+            &mut self.output
+        } else {
+            &mut self.scratch
+        };
+        write(&mut Writer { out, protocol });
+        self.keep_scratch();
+    }
+
+    /// A reply that was not written to the output goes behind those that are still to come.
+    fn keep_scratch(&mut self) {
+        if self.slots.is_empty() {
+            return;
+        }
+        let reply = self.scratch.split().freeze();
+        let bytes = reply.len();
+        self.push(
+            Order::FREE,
+            State::Done(reply),
+            Answer::Silent,
+            bytes,
+            ReplyLength::Short,
+        );
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.session.shared.mailboxes.close(self.session.id);
+    }
+}
+
+fn order_of(command: &Command) -> Order {
+    match command {
+        Command::Get(get) => Order::of_key(get.target.bucket, &get.target.key),
+        Command::Put(put) => Order::of_key(put.target.bucket, &put.target.key),
+        Command::Update(update) => Order::of_key(update.target.bucket, &update.target.key),
+        Command::View(view) => Order::of_key(view.target.bucket, &view.target.key),
+        Command::List(list) => Order::of_key(list.bucket, &list.key),
+        Command::Inspect(inspect) => Order::of_key(inspect.target.bucket, &inspect.target.key),
+        Command::Keys(_) | Command::Clear(_) | Command::Batch(_) | Command::Call(_) | Command::Import(_) => {
+            Order::BARRIER
+        }
+    }
+}
+
+/// What the reply to a command may be. Updates may answer what was there before.
+fn length_of(command: &Command) -> ReplyLength {
+    match command {
+        Command::Get(_)
+        | Command::Update(_)
+        | Command::View(_)
+        | Command::List(_)
+        | Command::Keys(_)
+        | Command::Batch(_)
+        | Command::Call(_)
+        | Command::Inspect(_) => ReplyLength::Any,
+        Command::Put(_) | Command::Clear(_) | Command::Import(_) => ReplyLength::Short,
+    }
+}

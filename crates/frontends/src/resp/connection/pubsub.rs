@@ -1,0 +1,70 @@
+//! Message delivery to a subscribed connection: published messages go into its output, between whole replies.
+
+use std::task::Waker;
+
+use super::Connection;
+use crate::resp::pubsub::subscriber::Subscriber;
+use crate::resp::wire::writer::Writer;
+
+/// No message is copied into an output that has this many bytes. Many subscribers of one message would stall the node.
+const COPIED_BYTES_MAX: usize = 512 << 10;
+
+impl Connection {
+    /// True if it has subscriptions.
+    #[must_use]
+    pub fn is_subscribed(&self) -> bool {
+        self.session.subscriber.is_some()
+    }
+
+    /// What the messages weigh that could be written now.
+    #[must_use]
+    pub fn message_bytes(&self) -> usize {
+        let subscriber = self
+            .session
+            .subscriber
+            .as_ref()
+            .filter(|_| !self.is_closing && !self.backlog.is_in_transaction());
+        subscriber.map_or(0, Subscriber::waiting_bytes)
+    }
+
+    /// What it has published for subscribers that were behind. The caller clears it when it waits for them.
+    pub fn lead_bytes(&mut self) -> &mut usize {
+        &mut self.session.lead_bytes
+    }
+
+    /// True if [`Self::take_messages`] has left some. They come before the replies to further commands.
+    #[must_use]
+    pub fn has_more_messages(&self) -> bool {
+        self.has_more_messages
+    }
+
+    /// Has the next message call `waker`. False if the client reads too slowly and must be closed.
+    #[must_use]
+    pub fn listen(&mut self, waker: &Waker) -> bool {
+        // Its last replies may take for ever, and no message will be written.
+        if self.is_closing {
+            self.session.subscriber = None;
+        }
+        let subscriber = self.session.subscriber.as_ref();
+        subscriber.is_none_or(|subscriber| subscriber.listen(waker, self.output.len()))
+    }
+
+    /// Does what [`Self::listen`] does, and writes the first messages that have come.
+    #[must_use]
+    pub fn take_messages(&mut self, waker: &Waker) -> bool {
+        self.has_more_messages = false;
+        let keeps_up = self.listen(waker);
+        if !self.backlog.is_in_transaction() {
+            self.write_invalidations();
+        }
+        if let Some(subscriber) = &self.session.subscriber
+            && keeps_up
+            && !self.backlog.is_in_transaction()
+        {
+            let (out, protocol) = (&mut self.output, self.session.protocol);
+            let bytes = COPIED_BYTES_MAX.saturating_sub(out.len());
+            self.has_more_messages = subscriber.write_messages(&mut Writer { out, protocol }, bytes);
+        }
+        keeps_up
+    }
+}

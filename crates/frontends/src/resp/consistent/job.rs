@@ -1,0 +1,150 @@
+//! A job for a consistent bucket, and what its replies are for.
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::TIMEOUT_MS_REDIS;
+use torc_core::base::time::Wall;
+use torc_core::model::command::{Call, Options};
+use torc_redis::{Job, JobBuilder};
+
+use crate::resp::consistent::early_replies::EarlyReplies;
+use crate::resp::wire::args::{Args, OwnedArgs};
+
+/// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of
+/// that it may be.
+const LEFT_MS_MIN: u64 = 200;
+
+/// The most that the groups of a pipeline may answer side by side, and that may wait for earlier replies meanwhile.
+/// With longer replies a round trip for each group costs little.
+pub(crate) const DIVIDED_BYTES_MAX: usize = 2 << 20;
+
+/// A job that has not been answered yet.
+#[derive(Debug)]
+pub(crate) struct Run {
+    /// Where it runs.
+    pub bucket: BucketId,
+    pub job: Job,
+    /// How long its one command may block; 0 for all other jobs.
+    pub wait_ms: u64,
+    /// When its first command came.
+    pub came_at: Option<Wall>,
+    /// The same for the statistics, by [`Host::time_us`](crate::resp::Host::time_us).
+    pub since_us: u64,
+    /// When it was first submitted.
+    pub since: Option<Wall>,
+    /// The least memory that its replies need, as far as earlier attempts have shown.
+    pub reply_bytes_min: usize,
+    /// What becomes of the replies.
+    pub purpose: Purpose,
+    /// A follower may run it.
+    pub is_stale: bool,
+    /// It need keep only the order of each slot.
+    pub by_key: bool,
+    pub early: EarlyReplies,
+}
+
+/// What becomes of a job's replies.
+#[derive(Debug)]
+pub(crate) enum Purpose {
+    /// The client gets this many. If fewer come, the rest of the job is submitted.
+    Pipeline(usize),
+    /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
+    Mixed(Vec<Option<OwnedArgs>>),
+    /// WATCH, with its arguments: the session keeps the revision.
+    Watch(OwnedArgs),
+    /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
+    Pin(OwnedArgs),
+}
+
+impl Run {
+    /// A job that does not block.
+    pub(crate) fn new(bucket: BucketId, job: Job, purpose: Purpose) -> Self {
+        Self {
+            bucket,
+            job,
+            wait_ms: 0,
+            came_at: None,
+            since_us: 0,
+            since: None,
+            reply_bytes_min: 0,
+            purpose,
+            is_stale: false,
+            by_key: false,
+            early: EarlyReplies::default(),
+        }
+    }
+
+    /// The job of a command that may block; `None` if these arguments don't make it wait.
+    pub(crate) fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
+        let words = args.to_vec();
+        match torc_redis::pin_job(&words) {
+            Some(job) => Some(Self::new(bucket, job, Purpose::Pin(args.to_owned()))),
+            None => Self::waiting(bucket, &words),
+        }
+    }
+
+    /// The job that waits with exactly these arguments.
+    pub(crate) fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
+        let wait_ms = torc_redis::wait_of(words)?;
+        let mut builder = JobBuilder::pipeline();
+        builder.push(words);
+        Some(Self {
+            wait_ms,
+            ..Self::new(bucket, builder.finish(), Purpose::Pipeline(1))
+        })
+    }
+
+    /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that
+    /// memory for ever.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.wait_ms > 0 && self.reply_bytes_min == 0
+    }
+
+    /// True if the groups may work side by side in its next attempt.
+    pub(crate) fn may_divide(&self) -> bool {
+        let is_short = self.reply_bytes_min.max(self.early.bytes()) <= DIVIDED_BYTES_MAX;
+        self.by_key && self.replies_due() > 1 && is_short
+    }
+
+    /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a
+    /// whole pipeline as much time as one command, and then sends all of it again.
+    pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
+        let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
+        let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
+        let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
+        Call {
+            bucket: self.bucket,
+            job: self.early.unanswered(&self.job),
+            wait_ms: if self.may_wait() {
+                self.wait_ms.saturating_sub(waited_ms)
+            } else {
+                0
+            },
+            options: Options {
+                timeout_ms: Some(if left_ms < LEFT_MS_MIN { 0 } else { left_ms as u32 }),
+                stale: self.is_stale,
+                by_key: self.may_divide(),
+                ..Options::default()
+            },
+        }
+    }
+
+    /// How many replies the whole job has.
+    pub(crate) fn replies_due(&self) -> usize {
+        if let Purpose::Pipeline(count) = self.purpose {
+            count
+        } else {
+            1
+        }
+    }
+
+    /// What it holds in memory.
+    pub(crate) fn held_bytes(&self) -> usize {
+        let beside = match &self.purpose {
+            Purpose::Pipeline(_) => 0,
+            Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
+            Purpose::Watch(words) | Purpose::Pin(words) => words.weight(),
+        };
+        self.job.as_bytes().len() + self.early.bytes() + beside
+    }
+}

@@ -1,0 +1,270 @@
+//! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message
+//! into each subscriber's inbox, and learns how far ahead of them it is. Unread messages are bounded per inbox and in
+//! total.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
+
+use crate::resp::matcher::MATCH_STEPS_MAX;
+use crate::resp::pubsub::registry::Roster;
+use crate::resp::pubsub::subscriber::{Content, Inbox, Message};
+use crate::resp::wire::refused::Refused;
+
+/// Longest channel or pattern.
+pub(crate) const NAME_BYTES_MAX: usize = 1_024;
+/// Visiting a pattern, a channel or a subscriber counts as this many steps of matching.
+pub(crate) const VISIT_STEPS: usize = 64;
+/// The steps that trying a pattern takes beside its bytes.
+const PATTERN_STEPS: usize = 16;
+/// What a subscription holds in memory beside its name: mostly a node of a map.
+const SUBSCRIPTION_BYTES: usize = 384;
+
+/// A message's memory beyond its channel and text.
+const MESSAGE_BYTES: usize = 128;
+/// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
+const UNREAD_BYTES_MAX: usize = 32 << 20;
+/// How far all messages may exceed their bound, so that the inboxes are searched only once per this many bytes.
+const UNREAD_BYTES_SLACK: usize = 4 << 20;
+/// A subscriber for which no more bytes wait is not behind. Neither it nor its publishers wait for those that are.
+pub const SHORT_INBOX_BYTES: usize = 16 << 10;
+
+/// What became of a message.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Delivered {
+    /// How many subscriptions got it.
+    pub subscribers: usize,
+    /// Those, and the ones whose users lack the channel's grant.
+    pub visited: usize,
+    /// The most that it has added for a subscriber that is behind.
+    pub lead_bytes: usize,
+}
+
+/// What a connection can subscribe to. Each kind has its own names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    /// SUBSCRIBE.
+    Channel,
+    /// PSUBSCRIBE.
+    Pattern,
+    /// SSUBSCRIBE.
+    Shard,
+}
+
+/// The subscriptions of all connections of a node.
+#[derive(Debug)]
+pub struct Channels {
+    /// What the other nodes know of them, and this one of theirs.
+    pub roster: Roster,
+    /// Of all subscriptions.
+    bytes_max: usize,
+    unread_bytes_max: AtomicUsize,
+    table: Mutex<Table>,
+    /// What the messages in all inboxes hold. Each counts once.
+    unread: Arc<AtomicUsize>,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// By kind, name and the number of the connection.
+    listeners: [BTreeMap<Bytes, BTreeMap<u64, Arc<Inbox>>>; 3],
+    bytes: usize,
+    patterns_weight: usize,
+    /// What all messages so far have held. It tells their age.
+    position: u64,
+}
+
+impl Channels {
+    /// The channels of a node whose clients may hold `in_flight_bytes_max`. Subscriptions may hold a quarter of that.
+    /// Unread messages may hold all of it, plus what one subscriber may be behind.
+    #[must_use]
+    pub fn new(in_flight_bytes_max: usize) -> Self {
+        Self {
+            roster: Roster::new(in_flight_bytes_max / 4),
+            bytes_max: in_flight_bytes_max / 4,
+            unread_bytes_max: AtomicUsize::new(in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX)),
+            table: Mutex::default(),
+            unread: Arc::default(),
+        }
+    }
+
+    /// Unread messages may hold no more than this either.
+    pub fn limit_unread(&self, bytes_max: usize) {
+        self.unread_bytes_max.fetch_min(bytes_max, Ordering::Relaxed);
+    }
+
+    /// What they hold.
+    #[must_use]
+    pub fn unread_bytes(&self) -> usize {
+        self.unread.load(Ordering::Relaxed)
+    }
+
+    /// Gives a message to this node's subscribers.
+    pub fn deliver(&self, channel: &[u8], text: &[u8]) -> Delivered {
+        self.deliver_within(channel, text, &mut { usize::MAX })
+    }
+
+    /// Gives them one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an
+    /// application that listens to `*` may not expect it.
+    pub(crate) fn deliver_event(&self, channel: &[u8], text: &[u8]) {
+        let mut steps = if self.roster.has_sentinel_clients() {
+            usize::MAX
+        } else {
+            0
+        };
+        self.deliver_within(channel, text, &mut steps);
+    }
+
+    /// As [`Self::deliver`], but patterns are tried only while there are steps, which it counts off.
+    pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
+        let (kind, channel) = channel
+            .strip_prefix(SHARD_CHANNEL_PREFIX)
+            .map_or((Kind::Channel, channel), |name| (Kind::Shard, name));
+        if channel.len() > NAME_BYTES_MAX {
+            return Delivered::default();
+        }
+        let table = &mut *self.table();
+        let exact = table.listeners[kind as usize]
+            .get_key_value(channel)
+            .map(|found| (kind, found));
+        let patterns = table.listeners[Kind::Pattern as usize].iter();
+        let tried = patterns.take_while(|_| kind == Kind::Channel).map_while(|found| {
+            *steps = steps.saturating_sub(PATTERN_STEPS);
+            Some((found, glob::matches_within(found.0, channel, steps)?))
+        });
+        let matching = tried.filter_map(|(found, is_match)| is_match.then_some(found));
+        let found: Vec<_> = exact
+            .into_iter()
+            .chain(matching.map(|found| (Kind::Pattern, found)))
+            .collect();
+        if found.is_empty() {
+            return Delivered::default();
+        }
+        let visited = found.iter().map(|(_, (_, inboxes))| inboxes.len()).sum();
+        let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + visited * size_of::<Arc<Message>>();
+        // One copy for all: a slice would keep the whole buffer that the message came in.
+        let content = Arc::new(Content::new(channel, text, table.position, bytes, &self.unread));
+        let (mut subscribers, mut lead_bytes) = (0, 0);
+        for (kind, (name, inboxes)) in found {
+            let message = Arc::new(Message {
+                kind,
+                name: name.clone(),
+                content: Arc::clone(&content),
+            });
+            let longest = inboxes
+                .values()
+                .filter_map(|inbox| inbox.put(&message))
+                .inspect(|_| subscribers += 1)
+                .max();
+            if longest > Some(SHORT_INBOX_BYTES) {
+                lead_bytes += message.weight();
+            }
+        }
+        if subscribers > 0 {
+            table.position += bytes as u64;
+            self.make_room(table);
+        }
+        Delivered {
+            subscribers,
+            visited,
+            lead_bytes,
+        }
+    }
+
+    /// If all messages hold too much, the subscribers of the oldest lose theirs. A prompt reader has only new ones,
+    /// however long.
+    fn make_room(&self, table: &Table) {
+        let bytes_max = self.unread_bytes_max.load(Ordering::Relaxed);
+        if self.unread_bytes() > bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
+            let oldest = table.position.saturating_sub(bytes_max as u64);
+            let inboxes = table
+                .listeners
+                .iter()
+                .flat_map(BTreeMap::values)
+                .flat_map(BTreeMap::values);
+            inboxes.for_each(|inbox| inbox.lose_if_before(oldest));
+        }
+    }
+
+    /// The most steps that a message for this many subscribers takes.
+    #[must_use]
+    pub(crate) fn delivery_steps(&self, subscribers: usize) -> usize {
+        self.table().patterns_weight + VISIT_STEPS * (1 + subscribers)
+    }
+
+    /// The names that have subscribers at any node, in order.
+    pub(crate) fn names(&self, kind: Kind) -> Vec<Bytes> {
+        let mut names: Vec<Bytes> = self.table().listeners[kind as usize].keys().cloned().collect();
+        names.extend(self.roster.names(kind));
+        names.sort();
+        names.dedup();
+        names
+    }
+
+    /// How many names have subscribers at this node.
+    pub(crate) fn own_count(&self, kind: Kind) -> usize {
+        self.table().listeners[kind as usize].len()
+    }
+
+    /// How many subscribers a name has at all nodes.
+    pub(crate) fn subscribers(&self, kind: Kind, name: &[u8]) -> usize {
+        let own = self.table().listeners[kind as usize].get(name).map_or(0, BTreeMap::len);
+        own + self.roster.subscribers(kind, name)
+    }
+
+    fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
+        let mut table = self.table();
+        if table.bytes + held_by(name) > self.bytes_max {
+            return Err(Refused::of(format!(
+                "BUSY subscriptions at this node may hold {} bytes (a quarter of limits.in_flight_bytes_max); use \
+                 another node",
+                self.bytes_max
+            )));
+        }
+        if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
+            if table.patterns_weight + pattern_steps(name) > MATCH_STEPS_MAX {
+                return Err(Refused::of(format!(
+                    "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer \
+                     patterns, fewer stars, or SUBSCRIBE"
+                )));
+            }
+            table.patterns_weight += pattern_steps(name);
+        }
+        table.bytes += held_by(name);
+        let inboxes = table.listeners[kind as usize].entry(name.clone()).or_default();
+        inboxes.insert(id, Arc::clone(inbox));
+        self.roster.note_subscribers(kind, name, inboxes.len());
+        Ok(())
+    }
+
+    fn remove(&self, kind: Kind, name: &[u8], id: u64) {
+        let table = &mut *self.table();
+        let names = &mut table.listeners[kind as usize];
+        let Some(inboxes) = names.get_mut(name) else { return };
+        inboxes.remove(&id);
+        self.roster.note_subscribers(kind, name, inboxes.len());
+        table.bytes -= held_by(name);
+        if inboxes.is_empty() {
+            names.remove(name);
+            if kind == Kind::Pattern {
+                table.patterns_weight -= pattern_steps(name);
+            }
+        }
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn held_by(name: &[u8]) -> usize {
+    SUBSCRIPTION_BYTES + name.len()
+}
+
+/// The most steps that a pattern adds to every message.
+pub(crate) fn pattern_steps(pattern: &[u8]) -> usize {
+    VISIT_STEPS + glob::steps_max(pattern, NAME_BYTES_MAX)
+}

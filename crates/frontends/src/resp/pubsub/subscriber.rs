@@ -1,0 +1,283 @@
+//! A subscriber: one connection's subscriptions, and its inbox.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+use bytes::Bytes;
+use torc_core::access::{Need, Rights, allows};
+
+use crate::resp::access;
+use crate::resp::pubsub::channels::{Channels, Kind, MESSAGE_BYTES, UNREAD_BYTES_MAX, held_by};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
+
+/// What was published. It counts in a sum until its last subscriber has it.
+#[derive(Debug)]
+pub(super) struct Content {
+    channel: Box<[u8]>,
+    text: Box<[u8]>,
+    /// Less for older ones.
+    position: u64,
+    /// Its memory, including its entries in all inboxes.
+    bytes: usize,
+    sum: Arc<AtomicUsize>,
+}
+
+impl Content {
+    pub(crate) fn new(channel: &[u8], text: &[u8], position: u64, bytes: usize, sum: &Arc<AtomicUsize>) -> Self {
+        sum.fetch_add(bytes, Ordering::Relaxed);
+        Self {
+            channel: channel.into(),
+            text: text.into(),
+            position,
+            bytes,
+            sum: Arc::clone(sum),
+        }
+    }
+}
+
+impl Drop for Content {
+    fn drop(&mut self) {
+        self.sum.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// A message for the subscribers of one name.
+#[derive(Debug)]
+pub(super) struct Message {
+    pub kind: Kind,
+    /// What they have subscribed to.
+    pub name: Bytes,
+    pub content: Arc<Content>,
+}
+
+impl Message {
+    /// What it counts for each of them.
+    pub(crate) fn weight(&self) -> usize {
+        MESSAGE_BYTES + self.name.len() + self.content.channel.len() + self.content.text.len()
+    }
+
+    fn is_for(&self, rights: &Rights) -> bool {
+        allows(rights, Need::Subscribe(&self.content.channel)).is_ok()
+    }
+}
+
+/// Where publishers of any thread leave messages for one connection. They stay shared until the client is about to read
+/// them.
+#[derive(Debug)]
+pub(super) struct Inbox(Mutex<Mail>);
+
+#[derive(Debug)]
+struct Mail {
+    /// The subscriptions of Sentinel's clients may cover more than these allow.
+    rights: Rights,
+    messages: VecDeque<Arc<Message>>,
+    bytes: usize,
+    has_lost: bool,
+    waker: Option<Waker>,
+}
+
+impl Mail {
+    /// The connection will be closed, so nobody will read what waits.
+    fn lose(&mut self) {
+        (self.messages, self.bytes, self.has_lost) = (VecDeque::new(), 0, true);
+        self.wake();
+    }
+
+    fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+
+    /// Takes the first messages, up to about `bytes`.
+    fn take(&mut self, bytes: usize) -> VecDeque<Arc<Message>> {
+        let left = self.bytes.saturating_sub(bytes);
+        if left == 0 {
+            self.bytes = 0;
+            return std::mem::take(&mut self.messages);
+        }
+        let mut taken = VecDeque::new();
+        while self.bytes > left
+            && let Some(message) = self.messages.pop_front()
+        {
+            self.bytes -= message.weight();
+            taken.push_back(message);
+        }
+        taken
+    }
+}
+
+impl Inbox {
+    fn new(rights: Rights) -> Self {
+        Self(Mutex::new(Mail {
+            rights,
+            messages: VecDeque::new(),
+            bytes: 0,
+            has_lost: false,
+            waker: None,
+        }))
+    }
+
+    /// Leaves a message, and says how many bytes wait now; `None` if the connection may not have it.
+    pub(crate) fn put(&self, message: &Arc<Message>) -> Option<usize> {
+        let mut waiting = self.waiting();
+        if !message.is_for(&waiting.rights) {
+            return None;
+        }
+        if waiting.bytes > UNREAD_BYTES_MAX {
+            waiting.lose();
+        } else if !waiting.has_lost {
+            waiting.bytes += message.weight();
+            waiting.messages.push_back(Arc::clone(message));
+            waiting.wake();
+        }
+        Some(waiting.bytes)
+    }
+
+    /// Loses all messages if the first lies before this position.
+    pub(crate) fn lose_if_before(&self, position: u64) {
+        let mut waiting = self.waiting();
+        if waiting
+            .messages
+            .front()
+            .is_some_and(|first| first.content.position < position)
+        {
+            waiting.lose();
+        }
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Mail> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A connection that has subscriptions. They end when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    id: u64,
+    channels: Arc<Channels>,
+    inbox: Arc<Inbox>,
+    /// By kind.
+    names: [BTreeSet<Bytes>; 3],
+    bytes: usize,
+}
+
+impl Subscriber {
+    /// The connection of this number, before its first subscription.
+    pub(crate) fn new(id: u64, channels: Arc<Channels>, rights: Rights) -> Self {
+        channels.roster.note_subscriber(id, true);
+        Self {
+            id,
+            channels,
+            inbox: Arc::new(Inbox::new(rights)),
+            names: Default::default(),
+            bytes: 0,
+        }
+    }
+
+    /// What it has subscribed to.
+    pub(crate) fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
+        &self.names[kind as usize]
+    }
+
+    /// Its user may have got more grants.
+    pub(crate) fn set_rights(&self, rights: Rights) {
+        self.inbox.waiting().rights = rights;
+    }
+
+    /// The connection has another user. False if those rights don't cover its subscriptions.
+    pub(crate) fn pass_to(&self, rights: &Rights) -> bool {
+        {
+            let waiting = &mut *self.inbox.waiting();
+            waiting.rights = rights.clone();
+            waiting.messages.retain(|message| message.is_for(rights));
+            waiting.bytes = waiting.messages.iter().map(|message| message.weight()).sum();
+        }
+        let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
+        let patterns = self.names(Kind::Pattern).iter();
+        let patterns = patterns.map(|pattern| access::need_of_pattern(pattern, &self.channels.roster));
+        let mut needs = channels.map(|channel| access::need_of_channel(channel)).chain(patterns);
+        needs.all(|need| allows(rights, need).is_ok())
+    }
+
+    /// What its subscriptions hold in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// What waits in its inbox. That counts in full: the others who share it may have read it.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.inbox.waiting().bytes
+    }
+
+    /// True if it has no subscription left, and no loss that must close the connection.
+    pub(crate) fn is_over(&self) -> bool {
+        self.bytes == 0 && !self.inbox.waiting().has_lost
+    }
+
+    /// Subscribes. False if it had the subscription already.
+    ///
+    /// # Errors
+    /// BUSY: the node has too many.
+    pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) -> Result<bool, Refused> {
+        if self.names(kind).contains(name) {
+            return Ok(false);
+        }
+        let name = Bytes::copy_from_slice(name);
+        self.channels.add(kind, &name, self.id, &self.inbox)?;
+        self.bytes += held_by(&name);
+        Ok(self.names[kind as usize].insert(name))
+    }
+
+    /// Unsubscribes.
+    pub(crate) fn remove(&mut self, kind: Kind, name: &[u8]) {
+        if self.names[kind as usize].remove(name) {
+            self.channels.remove(kind, name, self.id);
+            self.bytes -= held_by(name);
+        }
+    }
+
+    /// Has the next message wake a task. False if the client is too far behind, given the bytes still in its output.
+    pub(crate) fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
+        let mut waiting = self.inbox.waiting();
+        waiting.waker.get_or_insert_with(|| waker.clone());
+        let is_behind = waiting.bytes > 0 && unsent_bytes > 0 && waiting.bytes + unsent_bytes > UNREAD_BYTES_MAX;
+        !waiting.has_lost && !is_behind
+    }
+
+    /// Writes the messages that have arrived, up to about the given number of bytes. True if some are left.
+    pub(crate) fn write_messages(&self, writer: &mut Writer<'_>, bytes: usize) -> bool {
+        let (messages, has_more) = {
+            let mut waiting = self.inbox.waiting();
+            (waiting.take(bytes), waiting.bytes > 0)
+        };
+        for message in messages {
+            let Message { kind, name, content } = &*message;
+            let Content { channel, text, .. } = &**content;
+            let words: &[&[u8]] = match kind {
+                Kind::Channel => &[b"message", channel, text],
+                Kind::Pattern => &[b"pmessage", name, channel, text],
+                Kind::Shard => &[b"smessage", channel, text],
+            };
+            writer.push(words.len());
+            for word in words {
+                writer.bulk(word);
+            }
+        }
+        has_more
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.channels.roster.note_subscriber(self.id, false);
+        for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
+            for name in self.names(kind) {
+                self.channels.remove(kind, name, self.id);
+            }
+        }
+    }
+}

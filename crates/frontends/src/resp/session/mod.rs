@@ -1,0 +1,371 @@
+//! Session state: a connection's settings, transaction and subscriptions.
+
+pub(crate) mod shared;
+pub(crate) mod watches;
+
+use std::collections::LinkedList;
+use std::sync::Arc;
+
+use torc_core::access::Need;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL, POOL_ID, PipelineOrder};
+use torc_core::model::command::{Options, Target};
+
+use bytes::Bytes;
+
+use crate::resp::access;
+use crate::resp::connection::DoneRequests;
+use crate::resp::host::Host;
+use crate::resp::mailbox::Mailbox;
+use crate::resp::pubsub::channels::Channels;
+use crate::resp::pubsub::subscriber::Subscriber;
+use crate::resp::session::shared::Shared;
+use crate::resp::session::watches::Watches;
+use crate::resp::statistics::Tally;
+use crate::resp::tracking::Tracking;
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Protocol;
+
+/// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
+
+/// A connection's state between commands.
+#[derive(Debug)]
+pub(crate) struct Session {
+    /// As the shell numbered it.
+    pub id: u64,
+    /// The client's address.
+    pub address: String,
+    /// CLIENT SETNAME.
+    pub name: String,
+    /// CLIENT SETINFO lib-name.
+    pub library: String,
+    /// CLIENT SETINFO lib-ver.
+    pub library_version: String,
+    /// RESP2 or RESP3.
+    pub protocol: Protocol,
+    pub replying: Replying,
+    /// TORC.QUORUM.
+    pub options: Options,
+    /// READONLY: followers may answer its reads.
+    pub reads_stale: bool,
+    /// Nodes that hold the last acknowledged write.
+    pub last_written_at: u8,
+    /// Between MULTI and EXEC.
+    pub transaction: Option<Transaction>,
+    /// WATCH.
+    pub watches: Watches,
+    /// The node's channels.
+    pub channels: Arc<Channels>,
+    /// All else that the node's connections share.
+    pub shared: Arc<Shared>,
+    pub mailbox: Arc<Mailbox>,
+    pub tally: Tally,
+    pub done: DoneRequests,
+    /// CLIENT TRACKING.
+    pub tracking: Option<Box<Tracking>>,
+    /// Its subscriptions, if it has any.
+    pub subscriber: Option<Subscriber>,
+    /// The work of this turn. A step takes some nanoseconds, like matching one byte of a pattern.
+    pub steps: usize,
+    /// What it has published for subscribers that were behind, since it last waited for them.
+    pub lead_bytes: usize,
+    /// What it has sent as a stranger.
+    pub stranger_bytes: usize,
+    /// How many it has shown in a row.
+    pub wrong_keys: u8,
+    choice: Choice,
+    /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
+    bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
+}
+
+/// CLIENT REPLY.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Replying {
+    On,
+    Off,
+    SkipsNext,
+    /// That command is under way.
+    Skips,
+}
+
+/// How a connection has chosen its bucket.
+#[derive(Debug)]
+pub(crate) enum Choice {
+    /// By SELECT. If an operator gives the number to another bucket, the connection follows.
+    Database(u64),
+    /// By TORC.USE.
+    Named(String),
+}
+
+impl Choice {
+    const OUT_OF_RANGE: &str = "ERR DB index is out of range";
+
+    /// The choice of `SELECT index`.
+    ///
+    /// # Errors
+    /// Redis's error text.
+    pub(crate) fn database(args: Args<'_>) -> Result<Self, Refused> {
+        let number = u64::try_from(args.integer(1)?);
+        number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
+    }
+
+    fn no_database(number: u64) -> Refused {
+        if number >= u64::from(DATABASES_MAX) {
+            return Refused::of(Self::OUT_OF_RANGE);
+        }
+        Refused::of(format!(
+            "{}; upgrade all nodes, or give database {number} a bucket with `torc cluster set-database {number} \
+             BUCKET`",
+            Self::OUT_OF_RANGE
+        ))
+    }
+
+    /// The choice of `TORC.USE bucket`.
+    pub(crate) fn named(args: Args<'_>) -> Self {
+        Self::Named(Self::name_in(args))
+    }
+
+    /// The bucket of `TORC.USE bucket`.
+    pub(crate) fn name_in(args: Args<'_>) -> String {
+        args.shown(1)
+    }
+
+    /// The name that it stands for now, of a bucket that need not exist. `None` for a number out of range.
+    pub(crate) fn name<'a>(&'a self, catalog: &'a Catalog) -> Option<&'a str> {
+        match self {
+            Self::Database(number) => catalog.database(*number).map(|name| &**name),
+            Self::Named(name) => Some(name),
+        }
+    }
+
+    /// # Errors
+    /// It can't be chosen.
+    pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), Refused> {
+        // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
+        if !matches!(self, Self::Database(number) if catalog.database(*number).is_some()) {
+            self.bucket(catalog)?;
+        }
+        Ok(())
+    }
+
+    /// The bucket that it stands for now.
+    ///
+    /// # Errors
+    /// There is none.
+    pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
+        let name: &str = match self {
+            Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
+            Self::Named(name) if name == POOL => {
+                return Err(Refused::of(format!(
+                    "WRONGMODE bucket '{POOL}' holds DynamoDB's tables; use the DynamoDB port, or another bucket"
+                )));
+            }
+            Self::Named(name) => name,
+        };
+        catalog.named(name).ok_or_else(|| Refused::no_bucket(name))
+    }
+}
+
+/// What MULTI has queued.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    /// The commands. There may be a million, and a vector that grows would move them all in one turn.
+    pub commands: LinkedList<OwnedArgs>,
+    /// What they weigh.
+    pub bytes: usize,
+    /// The bytes of their arguments.
+    pub words_bytes: usize,
+    /// One was refused: EXEC will be.
+    pub is_refused: bool,
+    /// Only at a secured node.
+    pub checked: Option<Box<Checked>>,
+}
+
+/// What the commands of a transaction were checked against.
+#[derive(Debug)]
+pub(crate) struct Checked {
+    /// As it was at MULTI.
+    pub catalog: Arc<Catalog>,
+    /// What the last SELECT or TORC.USE among them will choose.
+    pub choice: Option<Choice>,
+}
+
+impl Transaction {
+    /// The bucket of its next command, if that is not the connection's.
+    pub(crate) fn choice(&self) -> Option<&Choice> {
+        self.checked.as_ref()?.choice.as_ref()
+    }
+
+    /// Takes the first command.
+    pub(crate) fn pop(&mut self) -> Option<OwnedArgs> {
+        let command = self.commands.pop_front()?;
+        self.bytes -= command.weight();
+        Some(command)
+    }
+
+    /// Forgets what is queued: EXEC will be refused.
+    pub(crate) fn give_up(&mut self) {
+        *self = Self {
+            is_refused: true,
+            ..Self::default()
+        };
+    }
+}
+
+impl Session {
+    /// A fresh connection's session, in database 0.
+    pub(crate) fn new(id: u64, address: String, shared: Arc<Shared>) -> Self {
+        Self {
+            id,
+            address,
+            name: String::new(),
+            library: String::new(),
+            library_version: String::new(),
+            protocol: Protocol::Resp2,
+            replying: Replying::On,
+            options: Options {
+                timeout_ms: Some(TIMEOUT_MS_REDIS),
+                ..Options::default()
+            },
+            reads_stale: false,
+            last_written_at: 0,
+            transaction: None,
+            watches: Watches::default(),
+            channels: Arc::clone(&shared.channels),
+            mailbox: shared.mailboxes.open(id),
+            shared,
+            tally: Tally::default(),
+            done: DoneRequests::default(),
+            tracking: None,
+            subscriber: None,
+            steps: 0,
+            lead_bytes: 0,
+            stranger_bytes: 0,
+            wrong_keys: 0,
+            choice: Choice::Database(0),
+            bucket: None,
+        }
+    }
+
+    /// As if just connected (RESET).
+    pub(crate) fn reset(&mut self) {
+        self.flush_counts();
+        let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.shared));
+        *self = Self {
+            steps: self.steps,
+            ..fresh
+        };
+    }
+
+    /// Chooses the bucket.
+    ///
+    /// # Errors
+    /// There is no such bucket.
+    pub(crate) fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
+        choice.check(catalog)?;
+        self.keep_to(choice);
+        Ok(())
+    }
+
+    /// Chooses a bucket that need not exist yet.
+    pub(crate) fn keep_to(&mut self, choice: Choice) {
+        (self.choice, self.bucket) = (choice, None);
+    }
+
+    /// The number of its database; 0 for a bucket that was chosen by name.
+    pub(crate) fn database(&self) -> u64 {
+        match self.choice {
+            Choice::Database(number) => number,
+            Choice::Named(_) => 0,
+        }
+    }
+
+    /// The chosen bucket.
+    ///
+    /// # Errors
+    /// NOBUCKET, if it was dropped or never there.
+    pub(crate) fn bucket(&mut self, catalog: &Arc<Catalog>) -> Result<&Arc<Bucket>, Refused> {
+        let current = match self.bucket.take() {
+            Some(known) if Arc::ptr_eq(&known.0, catalog) => known,
+            _ => (Arc::clone(catalog), Arc::clone(self.choice.bucket(catalog)?)),
+        };
+        Ok(&self.bucket.insert(current).1)
+    }
+
+    /// The chosen bucket, if a command has looked it up.
+    pub(crate) fn last_bucket(&self) -> Option<BucketId> {
+        self.bucket.as_ref().map(|known| known.1.id)
+    }
+
+    /// The name of the chosen bucket, which need not exist.
+    #[inline]
+    pub(crate) fn bucket_name<'a>(&'a self, catalog: &'a Arc<Catalog>) -> &'a str {
+        match &self.bucket {
+            Some((known, bucket)) if Arc::ptr_eq(known, catalog) => &bucket.name,
+            _ => self.choice.name(catalog).unwrap_or_default(),
+        }
+    }
+
+    /// The chosen bucket, if there is one that lists may show to this client.
+    pub(crate) fn visible_bucket(&mut self, host: &dyn Host) -> Option<&Arc<Bucket>> {
+        let bucket = self.bucket(host.catalog()).ok();
+        bucket.filter(|bucket| host.identity().rights.may_see(&bucket.name))
+    }
+
+    /// As [`Self::consistent_bucket`], for commands that need no grant: to them a forbidden bucket is not there.
+    pub(crate) fn readable_consistent_bucket(&mut self, host: &dyn Host) -> Option<BucketId> {
+        let bucket = self.consistent_bucket(host.catalog())?;
+        access::has(host, Need::Read(self.bucket_name(host.catalog()))).then_some(bucket)
+    }
+
+    /// The chosen bucket, if it is consistent.
+    pub(crate) fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
+        let bucket = self.bucket(catalog).ok()?;
+        (bucket.mode == Mode::Consistent).then_some(bucket.id)
+    }
+
+    /// True if the groups of the chosen bucket may work side by side on a pipeline.
+    pub(crate) fn pipelines_by_key(&mut self, catalog: &Arc<Catalog>) -> bool {
+        (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && bucket.pipeline_order == PipelineOrder::Key)
+    }
+
+    /// The refusal of what only a consistent bucket can do. It names one that the client may see, and the ways to it.
+    pub(crate) fn needs_agreement(&self, what: &str, host: &dyn Host) -> Refused {
+        let (catalog, rights) = (host.catalog(), &host.identity().rights);
+        let own = match self.choice.bucket(catalog) {
+            Ok(bucket) => &bucket.name,
+            Err(refused) => return refused,
+        };
+        let is_consistent = |bucket: &&Arc<Bucket>| {
+            bucket.mode == Mode::Consistent && bucket.id != POOL_ID && rights.may_see(&bucket.name)
+        };
+        let mut databases = catalog.databases().iter();
+        let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));
+        let advice = match (numbered, catalog.iter().find(is_consistent)) {
+            (Some((number, bucket)), _) => format!("Use the consistent bucket '{}': send SELECT {number}", bucket.name),
+            (None, Some(bucket)) => format!("Use the consistent bucket '{0}': send TORC.USE {0}", bucket.name),
+            (None, None) => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
+        };
+        Refused::of(format!(
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. In a cluster that is founded \
+             with `--redis consistent`, all databases are consistent"
+        ))
+    }
+
+    /// True if it has subscriptions in RESP2, where a client can't tell replies from messages.
+    pub(crate) fn only_listens(&self) -> bool {
+        self.subscriber.is_some() && self.protocol == Protocol::Resp2
+    }
+}
+
+/// A key of a bucket, without a sort key.
+pub(crate) fn target(bucket: BucketId, key: Bytes) -> Target {
+    Target {
+        bucket,
+        key,
+        sort: Bytes::new(),
+    }
+}

@@ -1,0 +1,60 @@
+//! WATCH: the keys that a connection watches, each with the bucket's revision at its WATCH. EXEC sends them to the
+//! leader, which keeps no state about them, so they hold across a change of leader.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+
+use crate::resp::wire::args::Args;
+
+/// Most bytes that a connection's watched keys may hold.
+pub(crate) const WATCHED_BYTES_MAX: usize = 1 << 20;
+/// What a key holds beside its name.
+const KEY_BYTES: usize = 64;
+
+#[derive(Debug, Default)]
+pub(crate) struct Watches {
+    bucket: Option<BucketId>,
+    keys: BTreeMap<Bytes, u64>,
+    bytes: usize,
+    has_failed: bool,
+}
+
+impl Watches {
+    /// What they hold in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// True if the keys of this WATCH fit.
+    pub(crate) fn has_room_for(&self, watch: Args<'_>) -> bool {
+        self.bytes + watch.words().skip(1).map(|key| KEY_BYTES + key.len()).sum::<usize>() <= WATCHED_BYTES_MAX
+    }
+
+    /// True if keys are watched in a bucket other than this one.
+    pub(crate) fn are_outside(&self, bucket: Option<BucketId>) -> bool {
+        self.bucket.is_some() && self.bucket != bucket
+    }
+
+    /// Adds the keys of a WATCH. A key that is watched already keeps its first revision.
+    pub(crate) fn add(&mut self, bucket: BucketId, watch: Args<'_>, revisions: impl Iterator<Item = u64>) {
+        self.bucket = Some(bucket);
+        for (key, revision) in watch.words().skip(1).zip(revisions) {
+            if !self.keys.contains_key(key) {
+                self.keys.insert(Bytes::copy_from_slice(key), revision);
+                self.bytes += KEY_BYTES + key.len();
+            }
+        }
+    }
+
+    /// A WATCH has failed. The client may have sent EXEC already, and that must not pass.
+    pub(crate) fn fail(&mut self) {
+        self.has_failed = true;
+    }
+
+    /// The keys for EXEC; `None` if a WATCH has failed.
+    pub(crate) fn into_keys(self) -> Option<Vec<(Bytes, u64)>> {
+        (!self.has_failed).then(|| self.keys.into_iter().collect())
+    }
+}

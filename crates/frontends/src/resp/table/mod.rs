@@ -1,0 +1,327 @@
+//! The command table. Data commands are described by `torc_redis`; this table adds the handlers that available buckets
+//! have for some of them, and the commands that a connection runs itself. One hash look-up finds a name.
+
+pub(crate) mod unsupported;
+
+use std::sync::LazyLock;
+
+use torc_redis::{Spec, flags};
+
+use crate::resp::access::Needs::{
+    self, Admin, Key, Monitor, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
+};
+use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::{
+    auth, client, cluster, config, databases, hashes, info, introspection, keys, pubsub, scans, sentinel, server,
+    statistics, strings, torc, transactions,
+};
+use crate::resp::wire::refused::Refused;
+
+/// What runs a command.
+pub(crate) type Handler = fn(&mut Call<'_>) -> Result<Plan, Refused>;
+
+/// Longest command name.
+const NAME_BYTES_MAX: usize = 32;
+const SLOTS: usize = 1_024;
+
+/// Changes data.
+pub(crate) const WRITE: u32 = flags::WRITE as u32;
+/// Reads data.
+pub(crate) const READ: u32 = flags::READ as u32;
+/// Constant time.
+pub(crate) const FAST: u32 = flags::FAST as u32;
+/// It runs a script.
+pub(crate) const SCRIPT: u32 = flags::SCRIPT as u32;
+/// In a consistent bucket it goes into a job.
+pub(crate) const DATA: u32 = 1 << 8;
+/// It goes into the job of a transaction, although the connection runs it otherwise.
+pub(crate) const IN_JOB: u32 = 1 << 9;
+/// It may wait for other clients.
+pub(crate) const BLOCKING: u32 = 1 << 10;
+/// MULTI does not queue it.
+pub(crate) const AT_ONCE: u32 = 1 << 11;
+/// MULTI refuses it.
+pub(crate) const NO_MULTI: u32 = 1 << 12;
+/// It begins only when all commands before it are answered.
+pub(crate) const IN_TURN: u32 = 1 << 13;
+/// A subscriber may send it in RESP2.
+pub(crate) const SUBSCRIBED: u32 = 1 << 14;
+/// Only a secured node has it.
+pub(crate) const SECURED: u32 = 1 << 15;
+/// COPY: with some arguments it reaches beyond its bucket, and its handler runs it.
+pub(crate) const ACROSS: u32 = 1 << 16;
+const LISTENS: u32 = NO_MULTI | IN_TURN | SUBSCRIBED;
+
+/// The commands of which the audit log has some form.
+const AUDITED: &[&str] = &[
+    "flushall",
+    "flushdb",
+    "function",
+    "migrate",
+    "script",
+    "swapdb",
+    "torc.export",
+    "torc.import",
+    "torc.mcwrite",
+];
+
+/// A command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommandSpec {
+    /// In lower case.
+    pub name: &'static str,
+    /// Its place in [`COMMANDS`].
+    pub number: u16,
+    /// Arguments including the name; negative: at least that many.
+    pub arity: i8,
+    /// Those above, and those of `torc_redis`.
+    pub flags: u32,
+    /// What a client of a secured node must have.
+    pub needs: Needs,
+    pub is_audited: bool,
+    /// First key, last key (negative: from the end), step; zeros: none.
+    pub keys: (i8, i8, i8),
+    /// As Redis groups them.
+    pub group: &'static str,
+    /// One line.
+    pub summary: &'static str,
+    /// What runs it outside a job; `None` if only consistent buckets have it.
+    pub handler: Option<Handler>,
+}
+
+impl CommandSpec {
+    fn on_data(spec: &Spec) -> Self {
+        Self {
+            name: spec.name,
+            number: 0,
+            arity: spec.arity,
+            flags: u32::from(spec.flags)
+                | DATA
+                | if spec.name == "copy" { ACROSS } else { 0 }
+                | if spec.is_blocking() { BLOCKING } else { 0 },
+            needs: Needs::of(spec.need),
+            is_audited: false,
+            keys: spec.keys,
+            group: spec.group,
+            summary: spec.summary,
+            handler: AVAILABLE.iter().find(|row| row.0 == spec.name).map(|row| row.1),
+        }
+    }
+
+    /// True if it may have this many arguments.
+    pub(crate) fn takes(&self, words: usize) -> bool {
+        let arity = usize::from(self.arity.unsigned_abs());
+        if self.arity < 0 { words >= arity } else { words == arity }
+    }
+
+    /// True if it is about the connection or the node, and not about data.
+    pub(crate) fn is_own(&self) -> bool {
+        !self.has(DATA) && self.keys == NONE
+    }
+
+    /// True if it writes, or may: a script, a message for subscribers.
+    pub(crate) fn may_write(&self) -> bool {
+        self.has(WRITE) || self.has(flags::MAY_WRITE.into())
+    }
+
+    /// True if all the flags are set.
+    pub(crate) fn has(&self, flags: u32) -> bool {
+        self.flags & flags == flags
+    }
+}
+
+const NONE: (i8, i8, i8) = (0, 0, 0);
+const ONE: (i8, i8, i8) = (1, 1, 1);
+const ALL: (i8, i8, i8) = (1, -1, 1);
+
+const fn spec(
+    (name, needs): (&'static str, Needs),
+    arity: i8,
+    flags: u32,
+    keys: (i8, i8, i8),
+    group: &'static str,
+    handler: Handler,
+    summary: &'static str,
+) -> CommandSpec {
+    CommandSpec {
+        name,
+        number: 0,
+        arity,
+        flags,
+        needs,
+        is_audited: false,
+        keys,
+        group,
+        summary,
+        handler: Some(handler),
+    }
+}
+
+/// The commands on data that available buckets have.
+#[rustfmt::skip]
+static AVAILABLE: &[(&str, Handler)] = &[
+    ("append", strings::append), ("get", strings::get), ("getdel", strings::getdel),
+    ("getex", strings::getex), ("getrange", strings::getrange), ("getset", strings::getset),
+    ("mget", strings::mget), ("mset", strings::mset), ("psetex", strings::psetex),
+    ("set", strings::set), ("setex", strings::setex), ("setrange", strings::setrange),
+    ("strlen", strings::strlen), ("substr", strings::getrange),
+    ("hdel", hashes::hdel), ("hexists", hashes::hexists), ("hget", hashes::hget),
+    ("hgetall", hashes::hgetall), ("hkeys", hashes::hkeys), ("hlen", hashes::hlen),
+    ("hmget", hashes::hmget), ("hmset", hashes::hset), ("hrandfield", hashes::hrandfield),
+    ("hscan", hashes::hscan), ("hset", hashes::hset), ("hstrlen", hashes::hstrlen),
+    ("hvals", hashes::hvals),
+    ("del", keys::del), ("exists", keys::exists), ("expire", keys::expire),
+    ("expireat", keys::expireat), ("expiretime", keys::expiretime), ("object", keys::object),
+    ("persist", keys::persist), ("pexpire", keys::pexpire), ("pexpireat", keys::pexpireat),
+    ("pexpiretime", keys::pexpiretime), ("pttl", keys::pttl), ("touch", keys::exists),
+    ("ttl", keys::ttl), ("type", keys::kind), ("unlink", keys::del),
+    ("keys", scans::keys), ("randomkey", scans::randomkey), ("scan", scans::scan),
+    ("dbsize", scans::dbsize), ("flushall", scans::flush), ("flushdb", scans::flush),
+    ("function", server::function),
+    ("copy", databases::copy), ("memory", keys::memory),
+];
+
+/// The commands that a connection runs itself, in any bucket.
+#[rustfmt::skip]
+static OWN: &[CommandSpec] = &[
+    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic", databases::move_key,
+        "Copies a key to another database, and then deletes it"),
+    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic", databases::migrate,
+        "Copies keys to another server, and then deletes them"),
+    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server", databases::swapdb,
+        "Swaps the buckets of two databases"),
+    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server", statistics::slowlog,
+        "This node's last slow commands: GET LEN RESET"),
+    spec(("latency", Monitor), -2, IN_TURN, NONE, "server", statistics::latency,
+        "How long commands take here: LATEST HISTORY HISTOGRAM RESET DOCTOR"),
+    spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
+    spec(("waitaof", Key), 4, 0, NONE, "generic", server::wait,
+        "WAIT in a synced bucket, after a 1 for the first node"),
+    spec(("command", Key), -1, 0, NONE, "server", introspection::command,
+        "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
+    spec(("config", Key), -2, 0, NONE, "server", config::config,
+        "GET of what clients ask for; torc.toml is the configuration"),
+    spec(("debug", Admin), -2, 0, NONE, "server", server::debug, "Not in Torc"),
+    spec(("info", Key), -1, 0, NONE, "server", info::info, "About this node"),
+    spec(("time", Key), 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
+    spec(("role", Key), 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
+    spec(("sentinel", Key), -2, 0, NONE, "sentinel", sentinel::sentinel,
+        "Which node to use, and which others there are"),
+    spec(("cluster", Key), -1, 0, NONE, "cluster", cluster::cluster,
+        "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
+    spec(("asking", Key), 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
+    spec(("readonly", Key), 1, FAST | IN_TURN, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
+    spec(("readwrite", Key), 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
+    spec(("acl", Key), -2, SECURED, NONE, "server", auth::acl, "WHOAMI; `torc user` manages users"),
+    spec(("auth", Nothing), -2, FAST, NONE, "connection", auth::auth,
+        "Shows a key, which an unsecured node does not need"),
+    spec(("client", Key), -2, 0, NONE, "connection", client::client,
+        "About connections: ID INFO LIST KILL UNBLOCK TRACKING SETNAME SETINFO"),
+    spec(("echo", Key), 2, FAST, NONE, "connection", server::echo, "Its argument"),
+    spec(("hello", Nothing), -1, FAST, NONE, "connection", client::hello,
+        "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
+    spec(("ping", Key), -1, FAST | SUBSCRIBED, NONE, "connection", server::ping, "PONG"),
+    spec(("quit", Nothing), -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", server::quit, "Closes the connection"),
+    spec(("reset", Key), 1, FAST | AT_ONCE | IN_TURN | SUBSCRIBED, NONE, "connection", client::reset,
+        "As if just connected"),
+    spec(("select", Key), 2, FAST, NONE, "connection", client::select, "Chooses a bucket by its database number"),
+    spec(("discard", Key), 1, FAST | AT_ONCE | IN_TURN, NONE, "transactions", transactions::discard,
+        "Forgets what MULTI queued"),
+    spec(("exec", Key), 1, AT_ONCE | IN_TURN, NONE, "transactions", transactions::exec,
+        "Runs what MULTI queued; atomically in a consistent bucket"),
+    spec(("multi", Key), 1, FAST | AT_ONCE, NONE, "transactions", transactions::multi, "Queues commands for EXEC"),
+    spec(("unwatch", Key), 1, FAST | IN_TURN, NONE, "transactions", transactions::unwatch, "Forgets the watched keys"),
+    spec(("watch", Read), -2, FAST | AT_ONCE | IN_TURN, ALL, "transactions", transactions::watch,
+        "Lets EXEC fail if one of the keys is written"),
+    spec(("torc.get", Read), 2, READ, ONE, "torc", torc::get, "Context and values of a key"),
+    spec(("torc.put", Write), 4, WRITE, ONE, "torc", torc::put,
+        "Replaces what the context has seen; answers the new context"),
+    spec(("torc.quorum", Key), 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
+    spec(("torc.ready", Key), 1, FAST, NONE, "torc", sentinel::ready, "OK, or why this node can't serve"),
+    spec(("torc.use", NamedBucket), 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
+    spec(("publish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", pubsub::publish,
+        "Sends a message to the subscribers at all nodes"),
+    spec(("spublish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", pubsub::publish,
+        "PUBLISH to a shard channel"),
+    spec(("pubsub", Key), -2, 0, NONE, "pubsub", pubsub::pubsub, "About the subscriptions at all nodes"),
+    spec(("subscribe", Subscribe), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to channels"),
+    spec(("psubscribe", Patterns), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to patterns"),
+    spec(("ssubscribe", Subscribe), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to shard channels"),
+    spec(("unsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe, "Stops listening to channels"),
+    spec(("punsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe, "Stops listening to patterns"),
+    spec(("sunsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe,
+        "Stops listening to shard channels"),
+];
+
+/// All commands.
+pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
+    let on_data = torc_redis::commands().filter(|spec| OWN.iter().all(|own| own.name != spec.name));
+    let all = on_data.map(CommandSpec::on_data).chain(OWN.iter().copied());
+    all.zip(0..)
+        .map(|(spec, number)| CommandSpec {
+            number,
+            is_audited: AUDITED.contains(&spec.name),
+            ..spec
+        })
+        .collect()
+});
+
+type Index = [Option<&'static CommandSpec>; SLOTS];
+
+/// The command of this name, in any case.
+pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
+    static INDEX: LazyLock<Index> = LazyLock::new(|| {
+        let mut index = [None; SLOTS];
+        for spec in COMMANDS.iter() {
+            index[slot(&index, spec.name.as_bytes())] = Some(spec);
+        }
+        index
+    });
+    let index = &*INDEX;
+    index[slot(index, name)]
+}
+
+/// The slot that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
+fn slot(index: &Index, name: &[u8]) -> usize {
+    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(byte | 0x20)).wrapping_mul(0x0100_0193);
+    let hash = name.iter().take(NAME_BYTES_MAX).fold(0, mix);
+    let mut slot = ((hash >> 15) ^ hash) as usize % SLOTS;
+    while index[slot].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
+        slot = (slot + 1) % SLOTS;
+    }
+    slot
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_is_found_in_any_case_and_nothing_else_is() {
+        for spec in COMMANDS.iter() {
+            let found = |name: &str| find(name.as_bytes()).map(|found| found.name);
+            assert_eq!(found(spec.name), Some(spec.name));
+            assert_eq!(found(&spec.name.to_uppercase()), Some(spec.name));
+            assert_eq!(found(&format!("{}?", spec.name)), None);
+            assert!(spec.arity != 0, "{} is one word at least", spec.name);
+        }
+        for name in ["", "ge", "a name that is far too long", "g\x05t"] {
+            assert!(find(name.as_bytes()).is_none(), "{name}");
+        }
+    }
+
+    #[test]
+    fn every_handler_of_available_buckets_has_its_command() {
+        for (name, _) in AVAILABLE {
+            assert!(find(name.as_bytes()).is_some_and(|spec| spec.has(DATA)), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_name_stands_once() {
+        let mut names: Vec<_> = COMMANDS.iter().map(|spec| spec.name).collect();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), COMMANDS.len());
+    }
+}

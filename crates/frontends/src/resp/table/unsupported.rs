@@ -1,0 +1,81 @@
+//! Unsupported Redis commands: a client that sends one is told so, and what to use instead. docs/reference/redis.md
+//! lists the same.
+
+use crate::resp::wire::refused::Refused;
+
+/// Commands that are missing for one reason.
+#[derive(Debug)]
+pub(crate) struct Absent {
+    /// What they are for.
+    pub what: &'static str,
+    /// In lower case, by name.
+    pub names: &'static [&'static str],
+    /// What to use instead.
+    pub instead: &'static str,
+}
+
+/// All of them, as of Redis 7.4. A secured node has ACL.
+#[rustfmt::skip]
+pub(crate) static ABSENT: &[Absent] = &[
+    Absent {
+        what: "users",
+        names: &["acl"],
+        instead: "AUTH as a Redis without a password",
+    },
+    Absent {
+        what: "saving by command",
+        names: &["bgrewriteaof", "bgsave", "lastsave", "save", "shutdown"],
+        instead: "every acknowledged write on disk, torc export for copies, and SIGTERM to stop a node",
+    },
+    Absent {
+        what: "replication in the way of Redis",
+        names: &["failover", "psync", "replconf", "replicaof", "slaveof", "sync"],
+        instead: "the ring, on which any node takes any command",
+    },
+    Absent {
+        what: "modules or a trace of all commands",
+        names: &["module", "monitor"],
+        instead: "scripts, INFO and SLOWLOG",
+    },
+];
+
+/// What to tell a client that sends a command of this name; `None` if Redis has none either.
+pub(crate) fn refusal(name: &[u8]) -> Option<Refused> {
+    let (absent, name) = ABSENT.iter().find_map(|absent| {
+        let mut names = absent.names.iter();
+        let name = names.find(|known| name.eq_ignore_ascii_case(known.as_bytes()))?;
+        Some((absent, name))
+    })?;
+    let Absent { what, instead, .. } = absent;
+    let name = name.to_uppercase();
+    Some(Refused::of(format!(
+        "ERR {name} is not supported: Torc has no {what}, but {instead}"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::table;
+
+    #[test]
+    fn what_is_missing_is_not_there_and_the_reference_names_it() {
+        let page = include_str!("../../../../../docs/reference/redis.md");
+        for absent in ABSENT {
+            assert!(absent.names.is_sorted(), "{}", absent.what);
+            for name in absent.names {
+                assert!(
+                    table::find(name.as_bytes()).is_none_or(|spec| spec.has(table::SECURED)),
+                    "{name} is there"
+                );
+            }
+            let names: Vec<String> = absent
+                .names
+                .iter()
+                .map(|name| format!("`{}`", name.to_uppercase()))
+                .collect();
+            let row = format!("| {} | {} | {} |", absent.what, names.join(" "), absent.instead);
+            assert!(page.contains(&row), "docs/reference/redis.md lacks\n{row}");
+        }
+    }
+}
