@@ -223,10 +223,7 @@ impl Verdict {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::model::outcome::Failure;
-
     use super::*;
-    use crate::http::Problem;
 
     #[test]
     fn operations_and_verdicts_stand_at_their_own_place_in_their_lists() {
@@ -235,35 +232,6 @@ mod tests {
         }
         for (place, verdict) in Verdict::ALL.into_iter().enumerate() {
             assert_eq!(verdict as usize, place);
-        }
-    }
-
-    #[test]
-    fn a_failure_has_the_same_verdict_in_every_protocol() {
-        let (needed, answered, n) = (2, 1, 3);
-        let causes = [
-            Cause::Busy { retry_after_ms: 1 },
-            Cause::NoMemory,
-            Cause::NotEnoughReplicas { needed, answered, n },
-            Cause::Deadline { needed, answered, n },
-            Cause::DiskFull,
-            Cause::Unavailable("the clock is off".into()),
-        ];
-        for cause in causes {
-            for (certainty, verdict) in [
-                (Certainty::NotApplied, Verdict::Failed),
-                (Certainty::Unknown, Verdict::Unknown),
-            ] {
-                let cause = cause.clone();
-                let failure = Failure { cause, certainty };
-                let seen = [
-                    Verdict::of_redis_error(crate::resp::of_failure(&failure).as_bytes()),
-                    Verdict::of_http(&Problem::from(failure.clone()).reply()),
-                    Verdict::of_dynamodb(&crate::dynamodb::failed(&failure, false).into()),
-                    Verdict::of(&Outcome::Batch(vec![Outcome::Failed(failure.clone())]), Redis::ID),
-                ];
-                assert_eq!(seen, [verdict; 4], "{failure:?}");
-            }
         }
     }
 

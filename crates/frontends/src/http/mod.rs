@@ -28,6 +28,7 @@ pub use api::{
     TransferView, WaitView,
 };
 pub use data::inspect::inspect_context;
+pub use data::rendering::Planned;
 pub use encoding::dates::rfc3339;
 pub use encoding::percent::{decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
 pub use reply::HttpReply;
@@ -36,4 +37,4 @@ pub use reply::warnings::with_warning;
 pub use request::origin::refuse_foreign;
 pub use request::query::Parameter;
 pub use request::raw::parse as parse_raw;
-pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
+pub use route::{NodeRequest, Route, limits_of, route, too_large};

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_RANGE, TRANSFER_ENCODING};
 use http::{HeaderMap, Method};
-use torc_core::access::{Permit, Rights, TABLE_PREFIX};
+use torc_core::access::{Permit, Rights};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, KeysWant, Target};
+use torc_core::model::command::{Command, KeysWant};
 use torc_core::model::outcome::{Cause, Failure};
-use torc_core::model::seal::{Seal, Seals};
+use torc_core::model::seal::Seals;
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::http::admin::backups::{self, BackupRequest};
@@ -21,13 +21,15 @@ use crate::http::admin::cluster::{BucketChange, Order, parse_change_request, par
 use crate::http::admin::pace::parse_pace;
 use crate::http::admin::security::SecurityRequest;
 use crate::http::api::{FaultSet, SAMPLES_MAX};
-use crate::http::data::rendering::Rendering;
+use crate::http::data::rendering::Planned;
 use crate::http::data::{available, batch, consistent, import};
+use crate::http::encoding::names::is_of_table;
 use crate::http::encoding::percent;
-use crate::http::reply::problem::{Code, Problem, value_too_large};
+use crate::http::reply::problem::{Code, Problem, needs_agreement, value_too_large};
 use crate::http::reply::{HttpReply, names};
-use crate::http::request::object;
+use crate::http::request::headers::request_id;
 use crate::http::request::query::Query;
+use crate::http::request::{Request, bucket_of, object};
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
 use crate::http::watch::Watch;
 use crate::http::{access, openapi};
@@ -107,15 +109,6 @@ pub enum NodeRequest {
     SetFaults(Result<FaultSet, Problem>),
 }
 
-/// A command, and how its outcome is rendered.
-#[derive(Debug)]
-pub struct Planned {
-    /// For the core.
-    pub command: Command,
-    /// For its outcome.
-    pub rendering: Rendering,
-}
-
 /// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of
 /// these `seals`. `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
 #[must_use]
@@ -143,7 +136,7 @@ pub fn route(
         Ok(route) => route,
         Err(problem) => {
             let mut reply = problem.reply();
-            if let Ok((_, Some(id))) = available::request_id(headers) {
+            if let Ok((_, Some(id))) = request_id(headers) {
                 reply.headers.push((names::TORC_REQUEST_ID.clone(), id));
             }
             Route::Answer(reply.for_method(method))
@@ -200,48 +193,10 @@ fn body_refused(method: &Method, target: &str, catalog: &Catalog, actual: Option
     .with_size(limit, actual)
 }
 
-/// The parts of a request that planning looks at.
-pub(crate) struct Request<'a> {
-    pub(crate) headers: &'a HeaderMap,
-    pub(crate) body: Bytes,
-    pub(crate) catalog: &'a Catalog,
-    pub(crate) seals: &'a Seals,
-    pub(crate) now: Wall,
-    pub(crate) rights: &'a Rights,
-    pub(crate) is_head: bool,
-}
-
-/// The bucket of a percent-encoded name.
-pub(crate) fn bucket_of(name: &str, catalog: &Catalog) -> Result<Arc<Bucket>, Problem> {
-    if let Some(bucket) = catalog.named(name) {
-        return Ok(Arc::clone(bucket));
-    }
-    let decoded = percent::decode(name).map_err(|error| Problem::bad_request(format!("the bucket: {error}")))?;
-    let decoded = String::from_utf8_lossy(&decoded);
-    let bucket = catalog.named(&decoded).cloned();
-    bucket.ok_or_else(|| Problem::no_such_bucket(&decoded))
-}
-
 /// A percent-encoded name, decoded, if it is that of a table or a global index.
 fn table_of(bucket: &str) -> Option<String> {
     let name = String::from_utf8_lossy(&percent::decode(bucket).ok()?).into_owned();
     is_of_table(&name).then_some(name)
-}
-
-pub(crate) fn is_of_table(bucket: &str) -> bool {
-    bucket.strip_prefix(TABLE_PREFIX).is_some_and(|name| !name.is_empty())
-}
-
-impl Request<'_> {
-    /// The bucket of a percent-encoded name.
-    pub(crate) fn bucket(&self, name: &str) -> Result<Arc<Bucket>, Problem> {
-        bucket_of(name, self.catalog)
-    }
-
-    /// The seal of contexts of a record.
-    pub(crate) fn seal(&self, bucket: &Bucket, target: &Target) -> Seal {
-        self.seals.of_key(&bucket.sealed_name(), &target.key).over(&target.sort)
-    }
 }
 
 fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Route, Problem> {
@@ -314,9 +269,12 @@ fn dispatch(
         Endpoint::ImportRecord => Route::Command(available::import(bucket, key, query, &request)?),
         Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
-            return Err(available::needs_agreement("a lock", &*request.bucket(bucket)?));
+            return Err(needs_agreement("a lock", &*request.bucket(bucket)?));
         }
-        Endpoint::Watch => Watch::route(bucket, query, &request)?,
+        Endpoint::Watch => match Watch::parse(bucket, query, &request)? {
+            _ if request.is_head => Route::Answer(Watch::head()),
+            watch => Route::Watch(watch),
+        },
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {

@@ -1,62 +1,20 @@
 //! Access control: what a command needs, given its words and its bucket, and Redis's errors for a client that lacks it.
 //! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
 
-use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows, is_sentinel_channel};
+use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows};
 use torc_core::base::features;
 use torc_redis::Caller;
 
 use crate::resp::host::Host;
+use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
 use crate::resp::pubsub::registry::Roster;
-use crate::resp::session::Choice;
 use crate::resp::table::CommandSpec;
+use crate::resp::table::needs::Needs;
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 
 /// Some clients compare more than the prefix with Redis's.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
-
-/// Lettuce and node-redis listen to these events of Sentinel without their `+`, so on ordinary channels.
-const MISNAMED_EVENTS: [&[u8]; 4] = [
-    b"switch-master",
-    b"fix-slave-config",
-    b"failover-end",
-    b"failover-end-for-timeout",
-];
-
-/// What a row of the command table needs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Needs {
-    /// Even a stranger may.
-    Nothing,
-    /// A key, and no grant.
-    Key,
-    /// These three are about the connection's bucket.
-    Read,
-    Write,
-    Manage,
-    /// To read the bucket that it names.
-    NamedBucket,
-    /// The channel at word 1.
-    Publish,
-    /// Each of its channels.
-    Subscribe,
-    /// Each of its patterns.
-    Patterns,
-    Monitor,
-    Admin,
-}
-
-impl Needs {
-    pub(crate) fn of(need: torc_redis::Need) -> Self {
-        match need {
-            torc_redis::Need::Key => Self::Key,
-            torc_redis::Need::Read => Self::Read,
-            torc_redis::Need::Write => Self::Write,
-            torc_redis::Need::Manage => Self::Manage,
-            torc_redis::Need::Channel => Self::Publish,
-        }
-    }
-}
 
 /// True at an unsecured node.
 pub(crate) fn is_open(host: &dyn Host) -> bool {
@@ -90,37 +48,12 @@ pub(crate) fn check(
         Needs::Read => allows(rights, Need::Read(bucket)),
         Needs::Write => allows(rights, Need::Write(bucket)),
         Needs::Manage => allows(rights, Need::Manage(bucket)),
-        Needs::NamedBucket => allows(rights, Need::Read(&Choice::name_in(args))),
+        Needs::NamedBucket => allows(rights, Need::Read(&bucket_named_in(args))),
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
         Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
         Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
         Needs::Monitor => allows(rights, Need::Monitor),
         Needs::Admin => allows(rights, Need::Admin),
-    }
-}
-
-/// Sentinel's clients need no grant, and don't connect if a subscription is refused. A subscriber still gets only the
-/// messages that its grants cover.
-pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
-    if MISNAMED_EVENTS.contains(&channel) {
-        Need::Key
-    } else {
-        Need::Subscribe(channel)
-    }
-}
-
-/// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
-pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
-    let is_for_events = match pattern {
-        b"*" => roster.has_sentinel_clients(),
-        [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
-        [b'+' | b'-', ..] => is_sentinel_channel(pattern),
-        _ => MISNAMED_EVENTS.contains(&pattern),
-    };
-    if is_for_events {
-        Need::Key
-    } else {
-        Need::Pattern(pattern)
     }
 }
 
@@ -180,4 +113,9 @@ pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Re
 fn channels_of(grant: &Grant) -> Option<String> {
     let text = matches!(grant, Grant::Channels(_)).then(|| grant.to_string())?;
     text.split_once(':').map(|(_, names)| names.to_owned())
+}
+
+/// The bucket of `TORC.USE bucket`.
+pub(crate) fn bucket_named_in(args: Args<'_>) -> String {
+    args.shown(1)
 }

@@ -10,7 +10,7 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
-use crate::resp::session::shared::lock;
+use crate::resp::mutex::lock;
 
 /// Beyond this, the client is told to forget all keys.
 const INVALID_BYTES_MAX: usize = 256 << 10;

@@ -9,6 +9,7 @@ mod consistent;
 mod host;
 mod mailbox;
 mod matcher;
+mod mutex;
 mod pipeline;
 mod pubsub;
 mod session;
@@ -20,11 +21,11 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use answer::KeyCounts;
 pub use connection::Connection;
 pub use consistent::early_replies::EarlyReplies;
 pub use host::discovery::{Discovery, RedisNode};
 pub use host::hash_cursors::HashCursors;
+pub use host::key_counts::KeyCounts;
 pub use host::request::{Errand, Sending};
 pub use host::scope::Scope;
 pub use host::{Host, ServerFacts, Ticket};

@@ -9,8 +9,7 @@ use torc_core::cluster::ring::Wanted;
 use crate::http::api::{BackupJob, BackupJobKind, BackupJobState, BucketSettings, NewBackup, Restore, Verification};
 use crate::http::encoding::dates::rfc3339;
 use crate::http::reply::problem::Problem;
-use crate::http::request::object;
-use crate::http::route::Request;
+use crate::http::request::{Request, object};
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum BackupRequest {

@@ -11,8 +11,6 @@ use crate::http::api::{
     PartitionsView, PlacementView, RingView, StorageKind,
 };
 use crate::http::encoding::names;
-use crate::http::reply::HttpReply;
-use crate::http::reply::problem::Problem;
 
 impl BucketsView {
     /// All buckets of a catalog, which does not know the tables.
@@ -145,11 +143,5 @@ impl PartitionsView {
             ring_epoch: ring.epoch().number,
             partitions: places.into_iter().map(row).collect(),
         }
-    }
-}
-
-impl From<Problem> for HttpReply {
-    fn from(problem: Problem) -> Self {
-        problem.reply()
     }
 }

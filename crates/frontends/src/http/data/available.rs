@@ -3,8 +3,7 @@
 
 use bytes::Bytes;
 use http::HeaderMap;
-use http::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
-use torc_core::base::id::ClientRequestId;
+use http::header::{IF_MATCH, IF_NONE_MATCH};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, Value, codec, token};
@@ -14,13 +13,12 @@ use torc_core::model::command::{
 use torc_core::model::seal::Seal;
 use torc_redis::Piece;
 
-use crate::http::data::rendering::{Kind, Rendering};
-use crate::http::encoding::json::OCTET_STREAM;
-use crate::http::encoding::percent;
+use crate::http::data::rendering::{Kind, Planned, Rendering};
 use crate::http::reply::names;
-use crate::http::reply::problem::{Code, Problem};
+use crate::http::reply::problem::{Code, Problem, bad_cursor, needs_agreement};
+use crate::http::request::headers::{content_type, only, request_id, wants_json};
 use crate::http::request::query::Query;
-use crate::http::route::{Planned, Request};
+use crate::http::request::{Request, target};
 
 /// `GET /v1/kv/{bucket}/{key}`.
 pub(crate) fn get(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
@@ -136,10 +134,6 @@ pub(crate) fn keys(
     })
 }
 
-pub(crate) fn bad_cursor() -> Problem {
-    Problem::bad_request("the query parameter 'start' is no `next` that a page of this bucket gave; start without it")
-}
-
 /// `GET /v1/inspect/{bucket}/{key}`.
 pub(crate) fn inspect(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
     let bucket = request.bucket(bucket)?;
@@ -212,16 +206,6 @@ pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
     Ttl::counted(seconds.saturating_mul(1_000), now)
 }
 
-/// The stored form of a content type. The default type is stored as none.
-pub(crate) fn content_type_of(text: &[u8]) -> Bytes {
-    match text {
-        b"application/json" => Bytes::from_static(b"application/json"),
-        b"text/plain" => Bytes::from_static(b"text/plain"),
-        _ if text == OCTET_STREAM.as_bytes() => Bytes::new(),
-        _ => Bytes::copy_from_slice(text),
-    }
-}
-
 fn write(
     target: Target,
     action: PutAction,
@@ -243,42 +227,6 @@ fn write(
     })
 }
 
-pub(crate) fn target(bucket: &Bucket, key: &str, sort: Bytes) -> Result<Target, Problem> {
-    let key = percent::decode(key).map_err(|error| Problem::bad_request(format!("the key: {error}")))?;
-    Ok(Target {
-        bucket: bucket.id,
-        key,
-        sort,
-    })
-}
-
-/// The one value of a header.
-pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a HeaderValue>, Problem> {
-    let mut values = headers.get_all(name).iter();
-    let first = values.next();
-    if values.next().is_some() {
-        return Err(Problem::bad_request(format!(
-            "the header {name} is given more than once"
-        )));
-    }
-    Ok(first)
-}
-
-/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it
-/// knows is no preference.
-pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
-    let mut values = headers.get_all(ACCEPT).iter();
-    let is_json = |value: &HeaderValue| {
-        let mut parts = value.as_bytes().split(|&byte| byte == b';').map(<[u8]>::trim_ascii);
-        let is_charset = |part: &[u8]| part.to_ascii_lowercase().starts_with(b"charset=") && !part.contains(&b',');
-        parts
-            .next()
-            .is_some_and(|kind| kind.eq_ignore_ascii_case(b"application/json"))
-            && parts.all(is_charset)
-    };
-    values.next().is_some_and(is_json) && values.next().is_none()
-}
-
 fn context(seal: &Seal, request: &Request<'_>) -> Result<Option<PutContext>, Problem> {
     let value = only(request.headers, &names::TORC_CONTEXT)?;
     value
@@ -295,24 +243,6 @@ pub(crate) fn context_of(token: &[u8], seal: &Seal, request: &Request<'_>) -> Re
     Ok(PutContext::Seen(context))
 }
 
-/// The client's request id, and the header value to echo.
-pub(crate) fn request_id(headers: &HeaderMap) -> Result<(Option<ClientRequestId>, Option<HeaderValue>), Problem> {
-    let Some(value) = only(headers, &names::TORC_REQUEST_ID)? else {
-        return Ok((None, None));
-    };
-    match value.to_str().ok().and_then(ClientRequestId::parse) {
-        Some(id) => Ok((Some(id), Some(value.clone()))),
-        None => Err(Problem::bad_request(
-            "Torc-Request-Id can be 1 to 64 of A-Z, a-z, 0-9, '_' and '-'",
-        )),
-    }
-}
-
-pub(crate) fn content_type(headers: &HeaderMap) -> Result<Bytes, Problem> {
-    let value = only(headers, &CONTENT_TYPE)?;
-    Ok(value.map_or_else(Bytes::new, |value| content_type_of(value.as_bytes())))
-}
-
 /// Conditions need consensus on the current value, which an available bucket never has.
 fn refuse_conditions(bucket: &Bucket, headers: &HeaderMap) -> Result<(), Problem> {
     let name = [IF_MATCH, IF_NONE_MATCH]
@@ -321,13 +251,4 @@ fn refuse_conditions(bucket: &Bucket, headers: &HeaderMap) -> Result<(), Problem
     name.map_or(Ok(()), |name| {
         Err(needs_agreement(&format!("the header {name}"), bucket))
     })
-}
-
-/// 409 for what an available bucket can't do.
-pub(crate) fn needs_agreement(what: &str, bucket: &Bucket) -> Problem {
-    let text = format!(
-        "{what} needs agreement, and bucket '{}' is available; use a consistent bucket such as 'strong'",
-        bucket.name
-    );
-    Problem::new(Code::WrongMode, text)
 }

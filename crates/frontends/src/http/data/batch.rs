@@ -19,15 +19,16 @@ use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::seal::Seal;
 
-use crate::http::data::available::{content_type_of, context_of, delete_context, needs_agreement, ttl_at};
+use crate::http::data::available::{context_of, delete_context, ttl_at};
 use crate::http::data::consistent::{self, Access, Awaited, Conditions};
-use crate::http::data::rendering::{Kind, Rendering, nothing_there};
+use crate::http::data::rendering::{Kind, Planned, Rendering, nothing_there};
 use crate::http::encoding::names::NodeNames;
 use crate::http::encoding::{json, percent};
 use crate::http::reply::HttpReply;
-use crate::http::reply::problem::{Code, Problem, result_too_large};
+use crate::http::reply::problem::{Code, Problem, needs_agreement, result_too_large};
+use crate::http::request::Request;
+use crate::http::request::headers::content_type_of;
 use crate::http::request::object::{self, Capped, NumberOrName, Object};
-use crate::http::route::{Planned, Request};
 
 /// What became of an operation before the core saw it.
 #[derive(Debug)]

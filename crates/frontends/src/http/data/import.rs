@@ -14,15 +14,15 @@ use torc_core::model::command::{Command, Import, Options, Target};
 use torc_core::model::outcome::Outcome;
 use torc_redis::operations;
 
-use crate::http::data::available::{imported_record, target};
+use crate::http::data::available::imported_record;
 use crate::http::data::consistent::{self, no_sort_keys};
-use crate::http::data::rendering::{Kind, Rendering};
+use crate::http::data::rendering::{Kind, Planned, Rendering};
 use crate::http::encoding::percent;
 use crate::http::reply::HttpReply;
 use crate::http::reply::problem::Problem;
 use crate::http::request::object::{self, Capped, Object};
 use crate::http::request::query::Query;
-use crate::http::route::{Planned, Request};
+use crate::http::request::{Request, target};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -10,6 +10,7 @@ use http::{Method, StatusCode};
 use torc_core::base::limits::GATHER_BYTES_MAX;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::codec;
+use torc_core::model::command::Command;
 use torc_core::model::outcome::{
     Answered, Cause, Certainty, Failure, Found, Inspected, InspectedState, KeysPage, Listed, Outcome, Written,
 };
@@ -22,6 +23,15 @@ use crate::http::encoding::names::NodeNames;
 use crate::http::encoding::{dates, json};
 use crate::http::reply::problem::{Code, Problem};
 use crate::http::reply::{HttpReply, names};
+
+/// A command, and how its outcome is rendered.
+#[derive(Debug)]
+pub struct Planned {
+    /// For the core.
+    pub command: Command,
+    /// For its outcome.
+    pub rendering: Rendering,
+}
 
 /// What a client is waiting for.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::{ActorId, NodeId};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::causality::Dot;
@@ -54,4 +55,9 @@ pub(crate) fn push_dot(dot: Dot, names: &impl NodeNames, out: &mut String) {
 fn push_actor(actor: ActorId, names: &impl NodeNames, out: &mut String) {
     push_node(actor.node, names, out);
     write!(out, "-{:016x}{:x}", actor.actor_epoch.0, actor.key_epoch).expect("a string takes all");
+}
+
+/// True if a bucket name stands for a DynamoDB table or one of its global indexes.
+pub(crate) fn is_of_table(bucket: &str) -> bool {
+    bucket.strip_prefix(TABLE_PREFIX).is_some_and(|name| !name.is_empty())
 }

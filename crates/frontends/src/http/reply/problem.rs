@@ -4,10 +4,12 @@
 use http::StatusCode;
 use http::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::model::bucket::Bucket;
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure};
 
-use crate::NO_MEMORY;
+use crate::errors::NO_MEMORY;
 use crate::http::encoding::json;
+use crate::http::encoding::names::is_of_table;
 use crate::http::reply::HttpReply;
 
 /// When a client that was refused for lack of memory should retry, in milliseconds.
@@ -217,7 +219,7 @@ impl Problem {
     #[must_use]
     pub(crate) fn no_such_bucket(name: &str) -> Self {
         let name: String = name.chars().take(64).collect();
-        if crate::http::route::is_of_table(&name) {
+        if is_of_table(&name) {
             let text = format!(
                 "'{name}' is the name of a DynamoDB table or index, whose items are no keys; use a client of DynamoDB, \
                  `torc export`, or POST /v1/dynamodb/{{operation}}"
@@ -411,4 +413,23 @@ pub(crate) fn result_too_large(limit: u64) -> Problem {
         format!("the answer would be longer than {limit} bytes; ask for less at once"),
     )
     .with_size(limit, None)
+}
+
+/// 409 for what an available bucket can't do.
+pub(crate) fn needs_agreement(what: &str, bucket: &Bucket) -> Problem {
+    let text = format!(
+        "{what} needs agreement, and bucket '{}' is available; use a consistent bucket such as 'strong'",
+        bucket.name
+    );
+    Problem::new(Code::WrongMode, text)
+}
+
+pub(crate) fn bad_cursor() -> Problem {
+    Problem::bad_request("the query parameter 'start' is no `next` that a page of this bucket gave; start without it")
+}
+
+impl From<Problem> for HttpReply {
+    fn from(problem: Problem) -> Self {
+        problem.reply()
+    }
 }

@@ -9,7 +9,8 @@ use torc_core::model::command::{Command, KeysStart, KeysWant, Options, PutAction
 use torc_core::model::outcome::{Answered, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::http::route::{Planned, Route};
+use crate::http::data::rendering::Planned;
+use crate::http::route::Route;
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, context, header};
 

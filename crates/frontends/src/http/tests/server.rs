@@ -21,8 +21,9 @@ use torc_core::model::storage::{BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 
+use crate::http::data::rendering::Planned;
 use crate::http::reply::HttpReply;
-use crate::http::route::{NodeRequest, Planned, Route, route};
+use crate::http::route::{NodeRequest, Route, route};
 use crate::http::tests::hold::hold;
 
 /// `default`, `redis`, `strong` as in every cluster, `small` (values to 64 bytes) and `session` (a ttl of a minute).

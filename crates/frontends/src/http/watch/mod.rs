@@ -14,14 +14,14 @@ use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_txn::feed::Refusal;
 use torc_txn::{Job, Replies};
 
-pub use audience::{Audience, Selection};
-
-use crate::http::data::available::{needs_agreement, only};
 use crate::http::data::consistent::failed;
 use crate::http::reply::HttpReply;
-use crate::http::reply::problem::{Code, Problem};
+use crate::http::reply::problem::{Code, Problem, needs_agreement};
+use crate::http::request::Request;
+use crate::http::request::headers::only;
 use crate::http::request::query::{Query, revision};
-use crate::http::route::{Request, Route};
+
+pub use audience::{Audience, Selection};
 
 static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -50,7 +50,7 @@ pub enum Filter {
 }
 
 impl Watch {
-    pub(crate) fn route(bucket: &str, query: Query, request: &Request<'_>) -> Result<Route, Problem> {
+    pub(crate) fn parse(bucket: &str, query: Query, request: &Request<'_>) -> Result<Self, Problem> {
         let bucket = request.bucket(bucket)?;
         if bucket.mode == Mode::Available {
             return Err(needs_agreement("a watch", &bucket));
@@ -76,15 +76,11 @@ impl Watch {
         let last = only(request.headers, &LAST_EVENT_ID)?.filter(|id| !id.is_empty());
         let last = last.map(|id| revision_in(id, bucket.id));
         let start = last.transpose()?.map(Start::Event).or(query.from.map(Start::Revision));
-        let watch = Self {
+        Ok(Self {
             bucket: bucket.id,
             filter,
             start: start.unwrap_or(Start::Now),
             is_split: bucket.groups > 0,
-        };
-        Ok(match request.is_head {
-            true => Route::Answer(Self::head()),
-            false => Route::Watch(watch),
         })
     }
 

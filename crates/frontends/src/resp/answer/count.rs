@@ -7,9 +7,10 @@ use torc_core::model::command::{Batch, Command, Keys, KeysStart, KeysWant};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Outcome};
 
-use crate::resp::answer::{Answer, Next, Turn, misfit};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, misfit};
 use crate::resp::host::scope::Scope;
-use crate::resp::wire::refused;
+use crate::resp::wire::refused::of_failure;
 
 /// As many as a batch runs at a time.
 const SLICES_MAX: u64 = 32;
@@ -72,7 +73,7 @@ impl Count {
                     self.slices.push(slice);
                     continue;
                 }
-                Some(Outcome::Failed(failure)) => return Err(refused::of_failure(&failure)),
+                Some(Outcome::Failed(failure)) => return Err(of_failure(&failure)),
                 Some(_) | None => return Err(misfit(&Answer::Count(self))),
             };
             self.keys = self.keys.saturating_add(page.counted);

@@ -10,10 +10,11 @@ use torc_core::model::keyspace::{KeyView, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
 use crate::resp::answer::items::Items;
-use crate::resp::answer::{Answer, Next, Turn, delete_found, line_of, note_written};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, delete_found, note_written};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::args::{Args, OwnedArgs};
-use crate::resp::wire::refused::Refused;
+use crate::resp::wire::refused::{Refused, of_failure};
 
 /// What is asked for each key or field, and what the outcomes make.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -214,7 +215,7 @@ impl Gather {
 
     fn line_of(&self, failure: &Failure) -> Cow<'static, str> {
         if self.written == 0 {
-            return line_of(failure);
+            return of_failure(failure);
         }
         let unknown = Failure {
             cause: failure.cause.clone(),
@@ -223,7 +224,7 @@ impl Gather {
         let (written, what) = (self.written, self.what);
         let items = (self.words.args().len() - what.first()) / what.words();
         let named = if what.is_of_fields() { "fields" } else { "keys" };
-        format!("{}; {written} of {items} {named} were written", line_of(&unknown)).into()
+        format!("{}; {written} of {items} {named} were written", of_failure(&unknown)).into()
     }
 
     fn item(&mut self, index: usize, outcome: Outcome, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {

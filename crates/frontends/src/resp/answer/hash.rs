@@ -6,20 +6,14 @@ use bytes::Bytes;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{KeyView, Position, Want};
 
+use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
 use crate::resp::answer::random::RandomFields;
-use crate::resp::answer::{Answer, Next, Turn};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::Refused;
-
-/// A name and its value.
-pub(crate) type Field = (Bytes, Option<Bytes>);
-
-/// What a field holds in memory.
-pub(crate) fn weight((name, value): &Field) -> usize {
-    size_of::<Field>() + name.len() + value.as_ref().map_or(0, Bytes::len)
-}
 
 /// The reply of an answer about the field that its command names. None: no such key.
 pub(crate) fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::keyspace::Position;
 
-use crate::resp::answer::Turn;
-use crate::resp::answer::hash::{Field, weight};
+use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
+use crate::resp::answer::turn::Turn;
 use crate::resp::host::hash_cursors::{HashCursors, Walked};
 use crate::resp::matcher::keep_matching;
 

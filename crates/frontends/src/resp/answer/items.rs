@@ -6,6 +6,7 @@ use bytes::{Buf, BytesMut};
 use torc_core::base::limits::GATHER_BYTES_MAX;
 use torc_core::model::outcome::{Cause, Failure};
 
+use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::{Protocol, Writer};
 
 /// The longest array header: a type marker, ten digits and a line ending.
@@ -70,7 +71,7 @@ impl Items {
 pub(crate) fn fits(bytes: usize) -> Result<(), Cow<'static, str>> {
     if bytes > GATHER_BYTES_MAX {
         let limit = GATHER_BYTES_MAX as u64;
-        return Err(super::line_of(&Failure::refused(Cause::ResultTooLarge { limit })));
+        return Err(of_failure(&Failure::refused(Cause::ResultTooLarge { limit })));
     }
     Ok(())
 }

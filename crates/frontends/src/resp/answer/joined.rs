@@ -6,7 +6,9 @@ use torc_core::model::command::{Command, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
-use crate::resp::answer::{Answer, Next, Turn, line_of, note_written};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, note_written};
+use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
 
 /// One update stays far below what a replica does in a step.
@@ -63,7 +65,7 @@ impl Joined {
         }
         match (outcome, self.alone) {
             (Outcome::Failed(failure), None) if may_be_due_to_one(&failure) => return self.ask_alone(0),
-            (Outcome::Failed(failure), _) => (0..count).for_each(|_| reply.error(&line_of(&failure))),
+            (Outcome::Failed(failure), _) => (0..count).for_each(|_| reply.error(&of_failure(&failure))),
             (Outcome::Updated(UpdateReply::Integer(added), _), Some(_)) => reply.integer(added),
             (Outcome::Updated(UpdateReply::Value(Some(added)), _), None) if added.len() == count => {
                 added.iter().for_each(|added| reply.integer(i64::from(*added != 0)));

@@ -6,9 +6,7 @@
 //! the order of their hashes.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
@@ -17,11 +15,13 @@ use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{KeysPage, Outcome};
-use torc_redis::{JobBuilder, RedisReplies, Reply};
+use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::{Answer, Next, Turn};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next};
 use crate::resp::host::Host;
-use crate::resp::wire::refused;
+use crate::resp::host::key_counts::{CachedCount, KeyCount};
+use crate::resp::wire::refused::of_failure;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
@@ -31,31 +31,6 @@ const PAGES_MAX: u32 = 20;
 /// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it
 /// took more.
 const KEPT_MS: [u64; 2] = [1_000, 5_000];
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Count {
-    keys: u64,
-    expiring: u64,
-    mean_ttl_ms: u64,
-}
-
-/// The last count of each bucket, for all connections of a node: when it was made, and for how long it is good.
-#[derive(Debug, Default)]
-pub struct KeyCounts(Mutex<BTreeMap<BucketId, (Count, Wall, u64)>>);
-
-impl KeyCounts {
-    fn find(&self, bucket: BucketId, now: Wall) -> Option<(Count, bool)> {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (count, at, kept_ms) = counts.get(&bucket)?;
-        Some((*count, now.0.abs_diff(at.0) < *kept_ms))
-    }
-
-    fn keep(&self, bucket: BucketId, count: Count, kept_ms: u64, host: &dyn Host) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        counts.retain(|bucket, _| host.catalog().bucket(*bucket).is_some());
-        counts.insert(bucket, (count, host.now(), kept_ms));
-    }
-}
 
 /// An INFO that waits for counts.
 #[derive(Debug)]
@@ -72,7 +47,7 @@ pub(crate) struct Keyspace {
 struct Database {
     number: u64,
     bucket: BucketId,
-    count: Count,
+    count: KeyCount,
     /// `None` once nothing more is asked.
     next: Option<Question>,
     /// What the walk has seen so far: keys, those that expire, and the sum of their ttls.
@@ -97,12 +72,13 @@ impl Keyspace {
     ) -> Self {
         let now = host.now();
         let database = |(number, bucket): (u64, &Bucket)| {
-            let known = host.key_counts().and_then(|counts| counts.find(bucket.id, now));
-            let (count, is_good) = known.unwrap_or_default();
+            let known = host.key_counts().and_then(|counts| counts.find(bucket.id));
+            let count = known.map(|known| known.count).unwrap_or_default();
+            let is_fresh = known.is_some_and(|known| known.is_fresh(now));
             let next = match bucket.mode {
                 Mode::Consistent if bucket.groups > 0 => host.is_founded(bucket.id).then_some(Question::Groups),
                 Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leader),
-                Mode::Available => (is_named || !is_good).then_some(Question::Page(KeysStart::Beginning)),
+                Mode::Available => (is_named || !is_fresh).then_some(Question::Page(KeysStart::Beginning)),
             };
             Database {
                 number,
@@ -146,11 +122,16 @@ impl Keyspace {
             let kept_ms = match outcomes.next() {
                 Some(Outcome::Replies(replies, _)) => database.on_replies(&replies.decode().unwrap_or_default()),
                 Some(Outcome::Keys(page)) => Some(database.on_page(page, self.pages, now)),
-                Some(Outcome::Failed(failure)) if self.is_named => return Err(refused::of_failure(&failure)),
+                Some(Outcome::Failed(failure)) if self.is_named => return Err(of_failure(&failure)),
                 Some(_) | None => None,
             };
             if let Some((counts, kept_ms)) = turn.host.key_counts().zip(kept_ms) {
-                counts.keep(database.bucket, database.count, kept_ms, &*turn.host);
+                let cached = CachedCount {
+                    count: database.count,
+                    counted_at: turn.host.now(),
+                    kept_ms,
+                };
+                counts.keep(database.bucket, cached, turn.host.catalog());
             }
         }
         if let Some(command) = self.command(now).filter(|_| self.is_named || self.pages < PAGES_MAX) {
@@ -163,7 +144,7 @@ impl Keyspace {
     /// The whole INFO, with the counts that there are.
     pub(crate) fn into_text(mut self) -> String {
         for Database { number, count, .. } in self.databases.iter().filter(|database| database.count.keys > 0) {
-            let Count {
+            let KeyCount {
                 keys,
                 expiring,
                 mean_ttl_ms,
@@ -215,7 +196,7 @@ impl Database {
             Some(Reply::Integer(number)) => u64::try_from(*number).ok(),
             Some(_) | None => None,
         };
-        self.count = Count {
+        self.count = KeyCount {
             keys: number(0)?,
             expiring: number(1).unwrap_or(0),
             mean_ttl_ms: number(2).unwrap_or(0),
@@ -236,7 +217,7 @@ impl Database {
             .and_then(|next| RecordKey::hash_from(self.bucket, next));
         let walked = end.map_or(1 << u64::BITS, |hash| u128::from(hash).max(1));
         let scaled = |seen: u64| u64::try_from((u128::from(seen) << u64::BITS) / walked).unwrap_or(seen);
-        self.count = Count {
+        self.count = KeyCount {
             keys: scaled(*keys),
             expiring: scaled(*expiring),
             mean_ttl_ms: *ttls_ms / (*expiring).max(1),

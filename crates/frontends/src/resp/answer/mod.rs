@@ -2,6 +2,7 @@
 //! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
 mod count;
+mod field;
 mod gather;
 mod hash;
 mod hash_scan;
@@ -11,6 +12,7 @@ mod keyspace;
 mod random;
 mod string;
 mod transfer;
+mod turn;
 mod walk;
 
 use std::borrow::Cow;
@@ -19,15 +21,13 @@ use torc_core::base::id::BucketId;
 use torc_core::model::causality::{ClientContext, token};
 use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
 use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
-use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
+use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::seal::Seal;
-use torc_redis::RedisReplies;
 
-use crate::resp::host::Host;
 use crate::resp::host::request::Errand;
 use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;
-use crate::resp::wire::refused::{self, Refused};
+use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::Writer;
 
 pub(crate) use count::Count;
@@ -37,40 +37,13 @@ pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
 pub(crate) use joined::Joined;
-pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
 pub(crate) use transfer::{Destination, Transfer};
+pub(crate) use turn::Turn;
 pub(crate) use walk::Walk;
 pub(crate) use walk::{Keys, Scan};
-
-/// What an answer may look at while it writes.
-pub(crate) struct Turn<'a> {
-    /// Where it writes.
-    pub reply: Writer<'a>,
-    pub session: &'a mut Session,
-    pub host: &'a mut dyn Host,
-    /// The longest reply that the memory budget allows.
-    pub room: usize,
-    /// Counts the replies refused for lack of memory.
-    pub over_budget: &'a mut u64,
-}
-
-impl Turn<'_> {
-    /// Called before writing a reply that may repeat a value, and so be far longer than what was read.
-    ///
-    /// # Errors
-    /// TOOLARGE, BUSY.
-    fn check_length(&mut self, bytes: usize) -> Result<(), Cow<'static, str>> {
-        items::fits(bytes)?;
-        if bytes > self.room {
-            *self.over_budget += 1;
-            return Err(line_of(&Failure::refused(Cause::NoMemory)));
-        }
-        Ok(())
-    }
-}
 
 /// What an outcome led to.
 #[derive(Debug)]
@@ -234,7 +207,7 @@ impl Answer {
                 turn.reply.reply(reply);
                 Ok(Next::Done)
             }
-            Outcome::Failed(failure) => Err(refused::of_failure(&failure)),
+            Outcome::Failed(failure) => Err(of_failure(&failure)),
             Outcome::Found(found) => self.on_found(*found, turn),
             Outcome::Written(written) => {
                 note_written(written.answered, turn.session);
@@ -372,9 +345,4 @@ fn kind_of(view: &KeyView) -> Option<KeyKind> {
 /// The error for an outcome that does not match its command.
 fn misfit(answer: &Answer) -> Cow<'static, str> {
     format!("ERR the node gave no fitting answer to {answer:?}").into()
-}
-
-/// The line of a failure, for answers of several outcomes.
-fn line_of(failure: &Failure) -> Cow<'static, str> {
-    refused::of_failure(failure)
 }

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::resp::answer::Turn;
-use crate::resp::answer::hash::{Field, weight};
+use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::items::fits;
+use crate::resp::answer::turn::Turn;
 use crate::resp::wire::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use torc_core::model::keyspace::KeyView;
 use torc_redis::number;
 
-use crate::resp::answer::hash::Field;
+use crate::resp::answer::field::Field;
 use crate::resp::wire::writer::Writer;
 
 /// Longest string that Redis keeps beside its object.

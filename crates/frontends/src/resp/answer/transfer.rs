@@ -8,10 +8,12 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
-use torc_redis::{JobBuilder, RedisReplies, Reply};
+use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::{Answer, Next, Turn, line_of};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next};
 use crate::resp::host::request::{Errand, Sending};
+use crate::resp::wire::refused::of_failure;
 
 const IN_BOTH_PLACES: &str = "ERR a key was written while it was copied, so all are in both places now";
 const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the command";
@@ -83,11 +85,11 @@ impl Transfer {
         self.bytes = 0;
         let mut replies = match (outcome, self.stage) {
             (Outcome::Replies(replies, _), _) => replies.decode().ok_or(MISFIT)?,
-            (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(line_of(&failure)),
+            (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(of_failure(&failure)),
             (Outcome::Failed(failure), _) => {
                 return Err(format!(
                     "UNKNOWN the key was copied, and may still be in both places: {}",
-                    line_of(&failure)
+                    of_failure(&failure)
                 )
                 .into());
             }

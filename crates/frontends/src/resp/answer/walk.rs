@@ -11,7 +11,8 @@ use torc_core::model::keyspace::{KeyKind, KeyView};
 use torc_core::model::outcome::KeysPage;
 
 use crate::resp::answer::items::Items;
-use crate::resp::answer::{Answer, Next, TtlForm, Turn};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, TtlForm};
 use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
 

@@ -8,7 +8,8 @@ use crate::resp::commands::call::{Call, Plan};
 use crate::resp::commands::info::{REDIS_VERSION, mode};
 use crate::resp::commands::{auth, other_clients, tracking};
 use crate::resp::pubsub::channels::Kind;
-use crate::resp::session::{Choice, Replying};
+use crate::resp::session::Replying;
+use crate::resp::session::choice::Choice;
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Protocol;
 

@@ -10,7 +10,7 @@ use torc_core::model::bucket::Mode;
 use crate::resp::answer::{Answer, Destination, Transfer};
 use crate::resp::commands::call::{Call, Plan};
 use crate::resp::host::request::{Errand, Sending};
-use crate::resp::session::Choice;
+use crate::resp::session::choice::Choice;
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 

@@ -7,6 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod databases;
 pub(crate) mod expiry;
+pub(crate) mod handlers;
 pub(crate) mod hashes;
 pub(crate) mod info;
 pub(crate) mod introspection;

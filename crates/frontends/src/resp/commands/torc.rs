@@ -6,7 +6,7 @@ use torc_core::model::quorum::QuorumSize;
 
 use crate::resp::answer::Answer;
 use crate::resp::commands::call::{Call, Plan};
-use crate::resp::session::Choice;
+use crate::resp::session::choice::Choice;
 use crate::resp::wire::refused::Refused;
 
 /// `TORC.GET key` → context, value, …

@@ -70,7 +70,7 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
         Box::new(Tracking::new(
             TrackingOptions::default(),
             Arc::clone(&mailbox),
-            Arc::clone(&session.shared),
+            Arc::clone(&session.shared.tracker),
         ))
     });
     tracking.see(call.host.catalog());

@@ -4,9 +4,10 @@
 use torc_core::access::{Denied, Need, Permit, Rights, allows};
 
 use super::Connection;
-use crate::resp::access::{self, NO_KEY, Needs};
+use crate::resp::access::{self, NO_KEY};
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
+use crate::resp::table::needs::Needs;
 use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED, unsupported};
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::resp::session::Transaction;
+use crate::resp::session::transaction::Transaction;
 use crate::resp::wire::args::OwnedArgs;
 
 /// The steps in order.

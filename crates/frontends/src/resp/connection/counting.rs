@@ -8,20 +8,15 @@ use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
-use crate::resp::access::Needs;
 use crate::resp::commands::call::Plan;
 use crate::resp::consistent::job::{Purpose, Run};
 use crate::resp::host::Host;
 use crate::resp::pipeline::{Begun, State};
 use crate::resp::session::Session;
 use crate::resp::statistics::{ReplyKind, SlowCommand};
+use crate::resp::table::needs::Needs;
 use crate::resp::table::{self, CommandSpec, DATA, READ};
 use crate::resp::wire::args::Args;
-
-/// A connection's last requests that were done, while they are of one operation. Threads would slow one another if each
-/// were added to the node's counts.
-#[derive(Debug, Default)]
-pub(crate) struct DoneRequests(Option<(Operation, u64)>);
 
 /// What a handled command counts as. `None` if it is not about data, or if its job or its transaction counts for it.
 #[inline]
@@ -41,30 +36,6 @@ fn verdict_on(reply: &[u8]) -> Verdict {
 }
 
 impl Session {
-    #[inline]
-    pub(super) fn count_request(&mut self, operation: Operation, verdict: Verdict) {
-        match &mut self.done.0 {
-            _ if verdict != Verdict::Done => self.shared.requests.add(operation, verdict, 1),
-            Some((last, count)) if *last == operation => *count += 1,
-            _ => {
-                self.flush_done();
-                self.done.0 = Some((operation, 1));
-            }
-        }
-    }
-
-    fn flush_done(&mut self) {
-        if let Some((operation, count)) = self.done.0.take() {
-            self.shared.requests.add(operation, Verdict::Done, count);
-        }
-    }
-
-    /// Adds what the connection has counted by itself to the node's counts.
-    pub(crate) fn flush_counts(&mut self) {
-        self.tally.flush(&self.shared.statistics);
-        self.flush_done();
-    }
-
     #[inline]
     fn count(
         &mut self,

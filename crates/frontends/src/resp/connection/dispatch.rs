@@ -9,13 +9,15 @@ use torc_core::model::bucket::Mode;
 use super::Connection;
 use super::backlog::Step;
 use super::counting::operation_of;
-use crate::memcached::framing::write_error;
+use crate::memcached::errors::write_error;
 use crate::requests::{Operation, Verdict};
-use crate::resp::access::{self, Needs};
+use crate::resp::access;
 use crate::resp::commands::call::Call;
+use crate::resp::commands::handlers::handler_of;
 use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
 use crate::resp::session::Replying;
+use crate::resp::table::needs::Needs;
 use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::wire::args::Args;
 use crate::resp::wire::parser::{COMMAND_BYTES_MAX, TooLong};
@@ -115,7 +117,7 @@ impl Connection {
     }
 
     fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
-        let Some(handler) = spec.handler else {
+        let Some(handler) = handler_of(spec) else {
             let refused = self.session.needs_agreement(spec.name, host);
             self.count_rejected(args);
             return self.refuse(&refused);

@@ -11,9 +11,10 @@ use torc_redis::Reply;
 use torc_redis::memcached::{self, Answer, words_of};
 
 use super::Connection;
-use crate::memcached::framing::{Frame, write_error};
+use crate::memcached::errors::write_error;
+use crate::memcached::framing::Frame;
 use crate::resp::host::Host;
-use crate::resp::session::Choice;
+use crate::resp::session::choice::Choice;
 use crate::resp::statistics::Total;
 use crate::resp::wire::args::OwnedArgs;
 use crate::resp::wire::refused::Refused;

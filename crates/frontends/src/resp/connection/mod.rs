@@ -28,7 +28,6 @@ use torc_core::model::outcome::Outcome;
 use crate::memcached::framing::Framer;
 use crate::resp::answer::{Answer, Joined, Next, Turn};
 use crate::resp::commands::call::Plan;
-use crate::resp::connection::reply_size::ReplySize;
 use crate::resp::consistent::job::Run;
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
@@ -39,9 +38,9 @@ use crate::resp::session::shared::Shared;
 use crate::resp::wire::parser::Parser;
 use crate::resp::wire::writer::{Protocol, Writer};
 use backlog::{Backlog, Step};
-pub(crate) use counting::DoneRequests;
 use jobs::Gathered;
 use overflow::Overflow;
+use reply_size::ReplySize;
 
 /// One client connection's protocol state.
 #[derive(Debug)]

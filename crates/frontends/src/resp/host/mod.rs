@@ -2,6 +2,7 @@
 
 pub(crate) mod discovery;
 pub(crate) mod hash_cursors;
+pub(crate) mod key_counts;
 pub(crate) mod request;
 pub(crate) mod scope;
 
@@ -17,9 +18,9 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
 use torc_redis::JobLimits;
 
-use crate::resp::answer::KeyCounts;
 use crate::resp::host::discovery::Discovery;
 use crate::resp::host::hash_cursors::HashCursors;
+use crate::resp::host::key_counts::KeyCounts;
 use crate::resp::host::request::Errand;
 use crate::resp::host::scope::Scope;
 
@@ -28,8 +29,8 @@ use crate::resp::host::scope::Scope;
 pub struct Ticket(pub u64);
 
 pub trait Host {
-    /// Hands a command to the core. Its outcome comes later by [`crate::resp::Connection::on_outcome`], never from inside
-    /// this call.
+    /// Hands a command to the core. Its outcome comes later by [`crate::resp::Connection::on_outcome`], never from
+    /// inside this call.
     fn submit(&mut self, ticket: Ticket, command: Command);
     /// The same for an errand.
     fn send(&mut self, ticket: Ticket, errand: Errand);

@@ -10,7 +10,7 @@ use torc_core::model::command::{
 };
 use torc_core::model::keyspace::{Update, Want};
 
-use crate::resp::session::target;
+use crate::resp::host::scope::target;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Scope {
@@ -82,5 +82,14 @@ impl Scope {
             want: KeysWant::Keys(count),
             options: self.options,
         })
+    }
+}
+
+/// A key of a bucket, without a sort key.
+pub(crate) fn target(bucket: BucketId, key: Bytes) -> Target {
+    Target {
+        bucket,
+        key,
+        sort: Bytes::new(),
     }
 }

@@ -24,9 +24,9 @@ const PATTERN_STEPS: usize = 16;
 const SUBSCRIPTION_BYTES: usize = 384;
 
 /// A message's memory beyond its channel and text.
-const MESSAGE_BYTES: usize = 128;
+pub(super) const MESSAGE_BYTES: usize = 128;
 /// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
-const UNREAD_BYTES_MAX: usize = 32 << 20;
+pub(super) const UNREAD_BYTES_MAX: usize = 32 << 20;
 /// How far all messages may exceed their bound, so that the inboxes are searched only once per this many bytes.
 const UNREAD_BYTES_SLACK: usize = 4 << 20;
 /// A subscriber for which no more bytes wait is not behind. Neither it nor its publishers wait for those that are.
@@ -215,7 +215,7 @@ impl Channels {
         own + self.roster.subscribers(kind, name)
     }
 
-    fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
+    pub(super) fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
         let mut table = self.table();
         if table.bytes + held_by(name) > self.bytes_max {
             return Err(Refused::of(format!(
@@ -240,7 +240,7 @@ impl Channels {
         Ok(())
     }
 
-    fn remove(&self, kind: Kind, name: &[u8], id: u64) {
+    pub(super) fn remove(&self, kind: Kind, name: &[u8], id: u64) {
         let table = &mut *self.table();
         let names = &mut table.listeners[kind as usize];
         let Some(inboxes) = names.get_mut(name) else { return };
@@ -260,7 +260,7 @@ impl Channels {
     }
 }
 
-fn held_by(name: &[u8]) -> usize {
+pub(super) fn held_by(name: &[u8]) -> usize {
     SUBSCRIPTION_BYTES + name.len()
 }
 

@@ -6,5 +6,6 @@
 //! nodes' subscribers, which the [`registry`] knows.
 
 pub(crate) mod channels;
+pub(crate) mod grants;
 pub(crate) mod registry;
 pub(crate) mod subscriber;

@@ -19,8 +19,8 @@ use torc_core::protocol::presence::{Change, Update};
 use torc_redis::glob;
 
 use crate::resp::matcher::MATCH_STEPS_MAX;
+use crate::resp::mutex::lock;
 use crate::resp::pubsub::channels::{Kind, NAME_BYTES_MAX, pattern_steps};
-use crate::resp::session::shared::lock;
 
 const PATTERN: u8 = Kind::Pattern as u8;
 const CLIENT: u8 = 3;

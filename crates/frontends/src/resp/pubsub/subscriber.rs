@@ -8,8 +8,8 @@ use std::task::Waker;
 use bytes::Bytes;
 use torc_core::access::{Need, Rights, allows};
 
-use crate::resp::access;
 use crate::resp::pubsub::channels::{Channels, Kind, MESSAGE_BYTES, UNREAD_BYTES_MAX, held_by};
+use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
@@ -198,8 +198,8 @@ impl Subscriber {
         }
         let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
         let patterns = self.names(Kind::Pattern).iter();
-        let patterns = patterns.map(|pattern| access::need_of_pattern(pattern, &self.channels.roster));
-        let mut needs = channels.map(|channel| access::need_of_channel(channel)).chain(patterns);
+        let patterns = patterns.map(|pattern| need_of_pattern(pattern, &self.channels.roster));
+        let mut needs = channels.map(|channel| need_of_channel(channel)).chain(patterns);
         needs.all(|need| allows(rights, need).is_ok())
     }
 

@@ -1,35 +1,33 @@
 //! Session state: a connection's settings, transaction and subscriptions.
 
+pub(crate) mod choice;
+mod counts;
 pub(crate) mod shared;
+pub(crate) mod transaction;
 pub(crate) mod watches;
 
-use std::collections::LinkedList;
 use std::sync::Arc;
 
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
-use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
-use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL, POOL_ID, PipelineOrder};
-use torc_core::model::command::{Options, Target};
-
-use bytes::Bytes;
+use torc_core::base::limits::TIMEOUT_MS_REDIS;
+use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL_ID, PipelineOrder};
+use torc_core::model::command::Options;
 
 use crate::resp::access;
-use crate::resp::connection::DoneRequests;
 use crate::resp::host::Host;
 use crate::resp::mailbox::Mailbox;
 use crate::resp::pubsub::channels::Channels;
 use crate::resp::pubsub::subscriber::Subscriber;
+use crate::resp::session::choice::Choice;
+use crate::resp::session::counts::DoneRequests;
 use crate::resp::session::shared::Shared;
+use crate::resp::session::transaction::Transaction;
 use crate::resp::session::watches::Watches;
 use crate::resp::statistics::Tally;
 use crate::resp::tracking::Tracking;
-use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Protocol;
-
-/// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
-pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
 
 /// A connection's state between commands.
 #[derive(Debug)]
@@ -89,130 +87,6 @@ pub(crate) enum Replying {
     SkipsNext,
     /// That command is under way.
     Skips,
-}
-
-/// How a connection has chosen its bucket.
-#[derive(Debug)]
-pub(crate) enum Choice {
-    /// By SELECT. If an operator gives the number to another bucket, the connection follows.
-    Database(u64),
-    /// By TORC.USE.
-    Named(String),
-}
-
-impl Choice {
-    const OUT_OF_RANGE: &str = "ERR DB index is out of range";
-
-    /// The choice of `SELECT index`.
-    ///
-    /// # Errors
-    /// Redis's error text.
-    pub(crate) fn database(args: Args<'_>) -> Result<Self, Refused> {
-        let number = u64::try_from(args.integer(1)?);
-        number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
-    }
-
-    fn no_database(number: u64) -> Refused {
-        if number >= u64::from(DATABASES_MAX) {
-            return Refused::of(Self::OUT_OF_RANGE);
-        }
-        Refused::of(format!(
-            "{}; upgrade all nodes, or give database {number} a bucket with `torc cluster set-database {number} \
-             BUCKET`",
-            Self::OUT_OF_RANGE
-        ))
-    }
-
-    /// The choice of `TORC.USE bucket`.
-    pub(crate) fn named(args: Args<'_>) -> Self {
-        Self::Named(Self::name_in(args))
-    }
-
-    /// The bucket of `TORC.USE bucket`.
-    pub(crate) fn name_in(args: Args<'_>) -> String {
-        args.shown(1)
-    }
-
-    /// The name that it stands for now, of a bucket that need not exist. `None` for a number out of range.
-    pub(crate) fn name<'a>(&'a self, catalog: &'a Catalog) -> Option<&'a str> {
-        match self {
-            Self::Database(number) => catalog.database(*number).map(|name| &**name),
-            Self::Named(name) => Some(name),
-        }
-    }
-
-    /// # Errors
-    /// It can't be chosen.
-    pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), Refused> {
-        // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
-        if !matches!(self, Self::Database(number) if catalog.database(*number).is_some()) {
-            self.bucket(catalog)?;
-        }
-        Ok(())
-    }
-
-    /// The bucket that it stands for now.
-    ///
-    /// # Errors
-    /// There is none.
-    pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
-        let name: &str = match self {
-            Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
-            Self::Named(name) if name == POOL => {
-                return Err(Refused::of(format!(
-                    "WRONGMODE bucket '{POOL}' holds DynamoDB's tables; use the DynamoDB port, or another bucket"
-                )));
-            }
-            Self::Named(name) => name,
-        };
-        catalog.named(name).ok_or_else(|| Refused::no_bucket(name))
-    }
-}
-
-/// What MULTI has queued.
-#[derive(Debug, Default)]
-pub(crate) struct Transaction {
-    /// The commands. There may be a million, and a vector that grows would move them all in one turn.
-    pub commands: LinkedList<OwnedArgs>,
-    /// What they weigh.
-    pub bytes: usize,
-    /// The bytes of their arguments.
-    pub words_bytes: usize,
-    /// One was refused: EXEC will be.
-    pub is_refused: bool,
-    /// Only at a secured node.
-    pub checked: Option<Box<Checked>>,
-}
-
-/// What the commands of a transaction were checked against.
-#[derive(Debug)]
-pub(crate) struct Checked {
-    /// As it was at MULTI.
-    pub catalog: Arc<Catalog>,
-    /// What the last SELECT or TORC.USE among them will choose.
-    pub choice: Option<Choice>,
-}
-
-impl Transaction {
-    /// The bucket of its next command, if that is not the connection's.
-    pub(crate) fn choice(&self) -> Option<&Choice> {
-        self.checked.as_ref()?.choice.as_ref()
-    }
-
-    /// Takes the first command.
-    pub(crate) fn pop(&mut self) -> Option<OwnedArgs> {
-        let command = self.commands.pop_front()?;
-        self.bytes -= command.weight();
-        Some(command)
-    }
-
-    /// Forgets what is queued: EXEC will be refused.
-    pub(crate) fn give_up(&mut self) {
-        *self = Self {
-            is_refused: true,
-            ..Self::default()
-        };
-    }
 }
 
 impl Session {
@@ -358,14 +232,5 @@ impl Session {
     /// True if it has subscriptions in RESP2, where a client can't tell replies from messages.
     pub(crate) fn only_listens(&self) -> bool {
         self.subscriber.is_some() && self.protocol == Protocol::Resp2
-    }
-}
-
-/// A key of a bucket, without a sort key.
-pub(crate) fn target(bucket: BucketId, key: Bytes) -> Target {
-    Target {
-        bucket,
-        key,
-        sort: Bytes::new(),
     }
 }

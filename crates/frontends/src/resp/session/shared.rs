@@ -1,6 +1,6 @@
 //! What the Redis connections of a node share, on all its threads.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::requests::RequestCounts;
 use crate::resp::mailbox::Mailboxes;
@@ -15,7 +15,7 @@ pub struct Shared {
     pub statistics: Statistics,
     /// The other protocols count here too.
     pub requests: RequestCounts,
-    pub tracker: Tracker,
+    pub tracker: Arc<Tracker>,
 }
 
 impl Shared {
@@ -26,12 +26,7 @@ impl Shared {
             mailboxes: Mailboxes::default(),
             statistics: Statistics::default(),
             requests: RequestCounts::default(),
-            tracker: Tracker::default(),
+            tracker: Arc::default(),
         }
     }
-}
-
-/// A panic ends the process, so no lock is poisoned for long.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use torc_redis::Reply;
 
-use crate::resp::session::shared::lock;
+use crate::resp::mutex::lock;
 use crate::resp::table::{COMMANDS, CommandSpec, READ};
 pub(crate) use slow_log::{SlowCommand, SlowLog};
 

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard};
 
-use crate::resp::session::shared::lock;
+use crate::resp::mutex::lock;
 
 /// As in Redis.
 const WORDS_MAX: usize = 32;

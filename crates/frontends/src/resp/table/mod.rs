@@ -1,24 +1,16 @@
 //! The command table. Data commands are described by `torc_redis`; this table adds the handlers that available buckets
 //! have for some of them, and the commands that a connection runs itself. One hash look-up finds a name.
 
+pub(crate) mod needs;
 pub(crate) mod unsupported;
 
 use std::sync::LazyLock;
 
 use torc_redis::{Spec, flags};
 
-use crate::resp::access::Needs::{
+use crate::resp::table::needs::Needs::{
     self, Admin, Key, Monitor, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
 };
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::commands::{
-    auth, client, cluster, config, databases, hashes, info, introspection, keys, pubsub, scans, sentinel, server,
-    statistics, strings, torc, transactions,
-};
-use crate::resp::wire::refused::Refused;
-
-/// What runs a command.
-pub(crate) type Handler = fn(&mut Call<'_>) -> Result<Plan, Refused>;
 
 /// Longest command name.
 const NAME_BYTES_MAX: usize = 32;
@@ -85,8 +77,6 @@ pub(crate) struct CommandSpec {
     pub group: &'static str,
     /// One line.
     pub summary: &'static str,
-    /// What runs it outside a job; `None` if only consistent buckets have it.
-    pub handler: Option<Handler>,
 }
 
 impl CommandSpec {
@@ -104,7 +94,6 @@ impl CommandSpec {
             keys: spec.keys,
             group: spec.group,
             summary: spec.summary,
-            handler: AVAILABLE.iter().find(|row| row.0 == spec.name).map(|row| row.1),
         }
     }
 
@@ -140,7 +129,6 @@ const fn spec(
     flags: u32,
     keys: (i8, i8, i8),
     group: &'static str,
-    handler: Handler,
     summary: &'static str,
 ) -> CommandSpec {
     CommandSpec {
@@ -153,103 +141,78 @@ const fn spec(
         keys,
         group,
         summary,
-        handler: Some(handler),
     }
 }
-
-/// The commands on data that available buckets have.
-#[rustfmt::skip]
-static AVAILABLE: &[(&str, Handler)] = &[
-    ("append", strings::append), ("get", strings::get), ("getdel", strings::getdel),
-    ("getex", strings::getex), ("getrange", strings::getrange), ("getset", strings::getset),
-    ("mget", strings::mget), ("mset", strings::mset), ("psetex", strings::psetex),
-    ("set", strings::set), ("setex", strings::setex), ("setrange", strings::setrange),
-    ("strlen", strings::strlen), ("substr", strings::getrange),
-    ("hdel", hashes::hdel), ("hexists", hashes::hexists), ("hget", hashes::hget),
-    ("hgetall", hashes::hgetall), ("hkeys", hashes::hkeys), ("hlen", hashes::hlen),
-    ("hmget", hashes::hmget), ("hmset", hashes::hset), ("hrandfield", hashes::hrandfield),
-    ("hscan", hashes::hscan), ("hset", hashes::hset), ("hstrlen", hashes::hstrlen),
-    ("hvals", hashes::hvals),
-    ("del", keys::del), ("exists", keys::exists), ("expire", keys::expire),
-    ("expireat", keys::expireat), ("expiretime", keys::expiretime), ("object", keys::object),
-    ("persist", keys::persist), ("pexpire", keys::pexpire), ("pexpireat", keys::pexpireat),
-    ("pexpiretime", keys::pexpiretime), ("pttl", keys::pttl), ("touch", keys::exists),
-    ("ttl", keys::ttl), ("type", keys::kind), ("unlink", keys::del),
-    ("keys", scans::keys), ("randomkey", scans::randomkey), ("scan", scans::scan),
-    ("dbsize", scans::dbsize), ("flushall", scans::flush), ("flushdb", scans::flush),
-    ("function", server::function),
-    ("copy", databases::copy), ("memory", keys::memory),
-];
 
 /// The commands that a connection runs itself, in any bucket.
 #[rustfmt::skip]
 static OWN: &[CommandSpec] = &[
-    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic", databases::move_key,
+    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic",
         "Copies a key to another database, and then deletes it"),
-    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic", databases::migrate,
+    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic",
         "Copies keys to another server, and then deletes them"),
-    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server", databases::swapdb,
+    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server",
         "Swaps the buckets of two databases"),
-    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server", statistics::slowlog,
+    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server",
         "This node's last slow commands: GET LEN RESET"),
-    spec(("latency", Monitor), -2, IN_TURN, NONE, "server", statistics::latency,
+    spec(("latency", Monitor), -2, IN_TURN, NONE, "server",
         "How long commands take here: LATEST HISTORY HISTOGRAM RESET DOCTOR"),
-    spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
-    spec(("waitaof", Key), 4, 0, NONE, "generic", server::wait,
+    spec(("wait", Key), 3, 0, NONE, "generic", "How many more nodes hold this connection's last write"),
+    spec(("waitaof", Key), 4, 0, NONE, "generic",
         "WAIT in a synced bucket, after a 1 for the first node"),
-    spec(("command", Key), -1, 0, NONE, "server", introspection::command,
+    spec(("command", Key), -1, 0, NONE, "server",
         "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
-    spec(("config", Key), -2, 0, NONE, "server", config::config,
+    spec(("config", Key), -2, 0, NONE, "server",
         "GET of what clients ask for; torc.toml is the configuration"),
-    spec(("debug", Admin), -2, 0, NONE, "server", server::debug, "Not in Torc"),
-    spec(("info", Key), -1, 0, NONE, "server", info::info, "About this node"),
-    spec(("time", Key), 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
-    spec(("role", Key), 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
-    spec(("sentinel", Key), -2, 0, NONE, "sentinel", sentinel::sentinel,
+    spec(("debug", Admin), -2, 0, NONE, "server", "Not in Torc"),
+    spec(("info", Key), -1, 0, NONE, "server", "About this node"),
+    spec(("time", Key), 1, FAST, NONE, "server", "Seconds since 1970 and microseconds"),
+    spec(("role", Key), 1, FAST, NONE, "server", "Master, at every node"),
+    spec(("sentinel", Key), -2, 0, NONE, "sentinel",
         "Which node to use, and which others there are"),
-    spec(("cluster", Key), -1, 0, NONE, "cluster", cluster::cluster,
+    spec(("cluster", Key), -1, 0, NONE, "cluster",
         "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
-    spec(("asking", Key), 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
-    spec(("readonly", Key), 1, FAST | IN_TURN, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
-    spec(("readwrite", Key), 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
-    spec(("acl", Key), -2, SECURED, NONE, "server", auth::acl, "WHOAMI; `torc user` manages users"),
-    spec(("auth", Nothing), -2, FAST, NONE, "connection", auth::auth,
+    spec(("asking", Key), 1, FAST, NONE, "cluster", "With redis_cluster: OK"),
+    spec(("readonly", Key), 1, FAST | IN_TURN, NONE, "cluster", "Let followers answer reads"),
+    spec(("readwrite", Key), 1, FAST, NONE, "cluster", "Undo READONLY"),
+    spec(("acl", Key), -2, SECURED, NONE, "server", "WHOAMI; `torc user` manages users"),
+    spec(("auth", Nothing), -2, FAST, NONE, "connection",
         "Shows a key, which an unsecured node does not need"),
-    spec(("client", Key), -2, 0, NONE, "connection", client::client,
+    spec(("client", Key), -2, 0, NONE, "connection",
         "About connections: ID INFO LIST KILL UNBLOCK TRACKING SETNAME SETINFO"),
-    spec(("echo", Key), 2, FAST, NONE, "connection", server::echo, "Its argument"),
-    spec(("hello", Nothing), -1, FAST, NONE, "connection", client::hello,
+    spec(("echo", Key), 2, FAST, NONE, "connection", "Its argument"),
+    spec(("hello", Nothing), -1, FAST, NONE, "connection",
         "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
-    spec(("ping", Key), -1, FAST | SUBSCRIBED, NONE, "connection", server::ping, "PONG"),
-    spec(("quit", Nothing), -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", server::quit, "Closes the connection"),
-    spec(("reset", Key), 1, FAST | AT_ONCE | IN_TURN | SUBSCRIBED, NONE, "connection", client::reset,
+    spec(("ping", Key), -1, FAST | SUBSCRIBED, NONE, "connection", "PONG"),
+    spec(("quit", Nothing), -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", "Closes the connection"),
+    spec(("reset", Key), 1, FAST | AT_ONCE | IN_TURN | SUBSCRIBED, NONE, "connection",
         "As if just connected"),
-    spec(("select", Key), 2, FAST, NONE, "connection", client::select, "Chooses a bucket by its database number"),
-    spec(("discard", Key), 1, FAST | AT_ONCE | IN_TURN, NONE, "transactions", transactions::discard,
+    spec(("select", Key), 2, FAST, NONE, "connection", "Chooses a bucket by its database number"),
+    spec(("discard", Key), 1, FAST | AT_ONCE | IN_TURN, NONE, "transactions",
         "Forgets what MULTI queued"),
-    spec(("exec", Key), 1, AT_ONCE | IN_TURN, NONE, "transactions", transactions::exec,
+    spec(("exec", Key), 1, AT_ONCE | IN_TURN, NONE, "transactions",
         "Runs what MULTI queued; atomically in a consistent bucket"),
-    spec(("multi", Key), 1, FAST | AT_ONCE, NONE, "transactions", transactions::multi, "Queues commands for EXEC"),
-    spec(("unwatch", Key), 1, FAST | IN_TURN, NONE, "transactions", transactions::unwatch, "Forgets the watched keys"),
-    spec(("watch", Read), -2, FAST | AT_ONCE | IN_TURN, ALL, "transactions", transactions::watch,
+    spec(("multi", Key), 1, FAST | AT_ONCE, NONE, "transactions", "Queues commands for EXEC"),
+    spec(("unwatch", Key), 1, FAST | IN_TURN, NONE, "transactions", "Forgets the watched keys"),
+    spec(("watch", Read), -2, FAST | AT_ONCE | IN_TURN, ALL, "transactions",
         "Lets EXEC fail if one of the keys is written"),
-    spec(("torc.get", Read), 2, READ, ONE, "torc", torc::get, "Context and values of a key"),
-    spec(("torc.put", Write), 4, WRITE, ONE, "torc", torc::put,
+    spec(("torc.get", Read), 2, READ, ONE, "torc", "Context and values of a key"),
+    spec(("torc.put", Write), 4, WRITE, ONE, "torc",
         "Replaces what the context has seen; answers the new context"),
-    spec(("torc.quorum", Key), 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
-    spec(("torc.ready", Key), 1, FAST, NONE, "torc", sentinel::ready, "OK, or why this node can't serve"),
-    spec(("torc.use", NamedBucket), 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
-    spec(("publish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", pubsub::publish,
+    spec(("torc.quorum", Key), 3, FAST, NONE, "torc", "This connection's r and w"),
+    spec(("torc.ready", Key), 1, FAST, NONE, "torc", "OK, or why this node can't serve"),
+    spec(("torc.use", NamedBucket), 2, FAST, NONE, "torc", "Chooses this connection's bucket"),
+    spec(("publish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub",
         "Sends a message to the subscribers at all nodes"),
-    spec(("spublish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", pubsub::publish,
+    spec(("spublish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub",
         "PUBLISH to a shard channel"),
-    spec(("pubsub", Key), -2, 0, NONE, "pubsub", pubsub::pubsub, "About the subscriptions at all nodes"),
-    spec(("subscribe", Subscribe), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to channels"),
-    spec(("psubscribe", Patterns), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to patterns"),
-    spec(("ssubscribe", Subscribe), -2, LISTENS, NONE, "pubsub", pubsub::subscribe, "Listens to shard channels"),
-    spec(("unsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe, "Stops listening to channels"),
-    spec(("punsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe, "Stops listening to patterns"),
-    spec(("sunsubscribe", Key), -1, LISTENS, NONE, "pubsub", pubsub::unsubscribe,
+    spec(("pubsub", Key), -2, 0, NONE, "pubsub", "About the subscriptions at all nodes"),
+    spec(("subscribe", Subscribe), -2, LISTENS, NONE, "pubsub", "Listens to channels"),
+    spec(("psubscribe", Patterns), -2, LISTENS, NONE, "pubsub", "Listens to patterns"),
+    spec(("ssubscribe", Subscribe), -2, LISTENS, NONE, "pubsub", "Listens to shard channels"),
+    spec(("unsubscribe", Key), -1, LISTENS, NONE, "pubsub", "Stops listening to channels"),
+    spec(("punsubscribe", Key), -1, LISTENS, NONE, "pubsub", "Stops listening to patterns"),
+    spec(("sunsubscribe", Key), -1, LISTENS, NONE, "pubsub",
         "Stops listening to shard channels"),
 ];
 
@@ -307,13 +270,6 @@ mod tests {
         }
         for name in ["", "ge", "a name that is far too long", "g\x05t"] {
             assert!(find(name.as_bytes()).is_none(), "{name}");
-        }
-    }
-
-    #[test]
-    fn every_handler_of_available_buckets_has_its_command() {
-        for (name, _) in AVAILABLE {
-            assert!(find(name.as_bytes()).is_some_and(|spec| spec.has(DATA)), "{name}");
         }
     }
 

@@ -7,7 +7,7 @@ use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
 use crate::resp::connection::Connection;
-use crate::resp::session::TRANSACTION_BYTES_MAX;
+use crate::resp::session::transaction::TRANSACTION_BYTES_MAX;
 use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
 use crate::resp::tests::node::{Client, World, command};
 use crate::resp::wire::parser;

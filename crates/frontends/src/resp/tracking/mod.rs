@@ -15,7 +15,6 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 
 use crate::resp::mailbox::Mailbox;
-use crate::resp::session::shared::Shared;
 pub use tracker::Source;
 pub(crate) use tracker::Tracker;
 
@@ -39,7 +38,7 @@ pub(crate) struct Tracking {
     pub caching: Option<bool>,
     /// Its number in the tracker, which may still have keys of the connection's earlier tracking.
     id: u64,
-    shared: Arc<Shared>,
+    tracker: Arc<Tracker>,
     mailbox: Arc<Mailbox>,
     buckets: Vec<BucketId>,
     /// By which its last command chose its bucket.
@@ -63,12 +62,12 @@ struct Named {
 }
 
 impl Tracking {
-    pub(crate) fn new(options: TrackingOptions, mailbox: Arc<Mailbox>, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(options: TrackingOptions, mailbox: Arc<Mailbox>, tracker: Arc<Tracker>) -> Self {
         Self {
             options,
             caching: None,
-            id: shared.tracker.draw_id(),
-            shared,
+            id: tracker.draw_id(),
+            tracker,
             mailbox,
             buckets: Vec::new(),
             catalog: Arc::default(),
@@ -82,7 +81,7 @@ impl Tracking {
     pub(crate) fn change(&mut self, options: TrackingOptions, mailbox: Arc<Mailbox>) {
         (self.options, self.mailbox) = (options, mailbox);
         for bucket in &self.buckets {
-            self.shared.tracker.join(
+            self.tracker.join(
                 *bucket,
                 self.id,
                 &self.mailbox,
@@ -96,7 +95,7 @@ impl Tracking {
     pub(crate) fn see(&mut self, catalog: &Arc<Catalog>) {
         if !Arc::ptr_eq(&self.catalog, catalog) {
             self.catalog = Arc::clone(catalog);
-            self.shared.tracker.see(catalog);
+            self.tracker.see(catalog);
         }
     }
 
@@ -115,7 +114,7 @@ impl Tracking {
             return None;
         }
         self.buckets.push(bucket);
-        self.shared.tracker.join(
+        self.tracker.join(
             bucket,
             self.id,
             &self.mailbox,
@@ -133,12 +132,12 @@ impl Tracking {
     fn leave(&mut self) {
         self.buckets
             .drain(..)
-            .for_each(|bucket| self.shared.tracker.leave(bucket, self.id));
+            .for_each(|bucket| self.tracker.leave(bucket, self.id));
     }
 
     /// A command that is about to run reads or writes these keys.
     pub(crate) fn note<'a>(&mut self, bucket: Option<BucketId>, keys: impl Iterator<Item = &'a [u8]>, is_read: bool) {
-        let since = self.shared.tracker.clock();
+        let since = self.tracker.clock();
         for key in keys {
             self.bytes += size_of::<Named>() + key.len();
             self.queued.push(Named {
@@ -169,9 +168,9 @@ impl Tracking {
         {
             self.bytes -= size_of::<Named>() + key.len();
             let is_invalid = match bucket {
-                Some(bucket) if is_read => !self.shared.tracker.register(bucket, self.id, &key, since),
+                Some(bucket) if is_read => !self.tracker.register(bucket, self.id, &key, since),
                 // The client learns of its own write without waiting for the leader's list.
-                Some(bucket) => self.shared.tracker.unregister(bucket, self.id, &key),
+                Some(bucket) => self.tracker.unregister(bucket, self.id, &key),
                 None => is_read,
             };
             if is_invalid {

@@ -22,7 +22,7 @@ use torc_txn::ChangeCursor;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
 use crate::resp::mailbox::{ClientOrder, Mailbox};
-use crate::resp::session::shared::lock;
+use crate::resp::mutex::lock;
 
 /// A node that is cut off invalidates after the sum of these, in milliseconds.
 const WAIT_MS: u64 = 500;

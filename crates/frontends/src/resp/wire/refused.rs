@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_redis::JobLimits;
 
-use crate::NO_MEMORY;
+use crate::errors::NO_MEMORY;
 
 /// An error line.
 #[derive(Clone, PartialEq, Eq, Debug)]

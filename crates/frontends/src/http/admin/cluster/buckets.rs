@@ -19,10 +19,10 @@ use torc_core::model::quorum::QuorumSize;
 use crate::http::api::{
     BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
 };
+use crate::http::encoding::names::is_of_table;
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
-use crate::http::request::object;
-use crate::http::route::{Request, is_of_table};
+use crate::http::request::{Request, object};
 
 const SPREAD: &str = "spread";
 

@@ -14,12 +14,12 @@ use torc_core::model::seal::Seal;
 use torc_redis::operations::Operation;
 use torc_txn::{Job, kv};
 
-use crate::http::data::available::{bad_cursor, content_type, request_id, target, wants_json};
-use crate::http::data::rendering::{Kind, Rendering};
+use crate::http::data::rendering::{Kind, Planned, Rendering};
 use crate::http::reply::names;
-use crate::http::reply::problem::{Code, Problem, value_too_large};
+use crate::http::reply::problem::{Code, Problem, bad_cursor, value_too_large};
+use crate::http::request::headers::{content_type, request_id, wants_json};
 use crate::http::request::query::Query;
-use crate::http::route::{Planned, Request};
+use crate::http::request::{Request, target};
 use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
 pub(crate) use replies::{Awaited, failed, push_result};

@@ -1,0 +1,38 @@
+//! The grant that a subscription needs. Subscriptions to Sentinel's events need none.
+
+use torc_core::access::{Need, is_sentinel_channel};
+
+use crate::resp::pubsub::registry::Roster;
+
+/// Lettuce and node-redis listen to these events of Sentinel without their `+`, so on ordinary channels.
+const MISNAMED_EVENTS: [&[u8]; 4] = [
+    b"switch-master",
+    b"fix-slave-config",
+    b"failover-end",
+    b"failover-end-for-timeout",
+];
+
+/// Sentinel's clients need no grant, and don't connect if a subscription is refused. A subscriber still gets only the
+/// messages that its grants cover.
+pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
+    if MISNAMED_EVENTS.contains(&channel) {
+        Need::Key
+    } else {
+        Need::Subscribe(channel)
+    }
+}
+
+/// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
+pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
+    let is_for_events = match pattern {
+        b"*" => roster.has_sentinel_clients(),
+        [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
+        [b'+' | b'-', ..] => is_sentinel_channel(pattern),
+        _ => MISNAMED_EVENTS.contains(&pattern),
+    };
+    if is_for_events {
+        Need::Key
+    } else {
+        Need::Pattern(pattern)
+    }
+}
