@@ -108,7 +108,7 @@ fn the_canonical_request_sorts_the_query_and_joins_and_trims_headers() {
         ("x-amz-target", "x"),
     ]);
     let request = Signature::read(&all, NOW)
-        .expect("sound")
+        .expect("it is valid")
         .canonical_request("b&a=1", &all, "HASH");
     let expected = "POST\n/\na=1&b=\nhost:a b,c\nx-amz-date:20260101T000000Z\nx-amz-target:x\n\n\
         host;x-amz-date;x-amz-target\nHASH";
@@ -169,7 +169,7 @@ fn only_an_unknown_outcome_is_a_500() {
 #[test]
 fn a_cluster_with_older_nodes_says_what_tables_wait_for() {
     let job = JobWriter::new(LanguageId(1)).finish();
-    let error = command(&Catalog::default(), job, Options::default()).expect_err("it has no pool");
+    let error = command(&Catalog::default(), job, Options::default()).expect_err("it has no tables' bucket");
     assert!(
         error.kind.status() == 503 && error.message.contains("upgrade"),
         "{error:?}"

@@ -11,7 +11,7 @@ use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
 use crate::http::request::query::Parameter;
-use crate::http::table::{Endpoint, find};
+use crate::http::table::{Endpoint, PathMatch, find};
 
 /// What a client has sent to say who it is.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,7 +70,8 @@ fn read_authorization(value: &[u8]) -> Option<Credentials> {
 /// 401 or 403. A path that leads nowhere needs a key too.
 pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted, Problem> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let found = find(path).and_then(|(resource, bucket, _)| Some((resource.operation(method)?.endpoint, bucket)));
+    let found =
+        find(path).and_then(|PathMatch { resource, bucket, .. }| Some((resource.operation(method)?.endpoint, bucket)));
     let Some((endpoint, bucket)) = found else {
         let _: Permit = allows(rights, Need::Key)?;
         return Ok(Admitted::Ordinary);
@@ -92,14 +93,14 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
 #[must_use]
 pub fn is_about_one_node(target: &str) -> bool {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let operation = find(path).and_then(|(resource, ..)| resource.operation(&Method::GET));
+    let operation = find(path).and_then(|PathMatch { resource, .. }| resource.operation(&Method::GET));
     operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node)) && !names_node(query)
 }
 
 /// True if a request reads or writes keys, locks or items.
 #[must_use]
 pub fn is_about_data(method: &Method, path: &str) -> bool {
-    let endpoint = find(path).and_then(|(resource, ..)| Some(resource.operation(method)?.endpoint));
+    let endpoint = find(path).and_then(|PathMatch { resource, .. }| Some(resource.operation(method)?.endpoint));
     endpoint.is_some_and(|endpoint| match endpoint {
         Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord | Endpoint::ImportRecords => true,
         Endpoint::ShowBucket => false,

@@ -30,7 +30,7 @@ use crate::http::reply::{HttpReply, names};
 use crate::http::request::headers::request_id;
 use crate::http::request::query::Query;
 use crate::http::request::{Request, bucket_of, object};
-use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
+use crate::http::table::{Content, Endpoint, Operation, PathMatch, Resource, Tail, find};
 use crate::http::watch::Watch;
 use crate::http::{access, openapi};
 
@@ -173,7 +173,7 @@ pub fn too_large(method: &Method, target: &str, catalog: &Catalog, actual: Optio
 
 fn body_refused(method: &Method, target: &str, catalog: &Catalog, actual: Option<u64>) -> Problem {
     let path = target.split_once('?').map_or(target, |parts| parts.0);
-    let Some((resource, bucket, _)) = find(path) else {
+    let Some(PathMatch { resource, bucket, .. }) = find(path) else {
         return Problem::no_such_path();
     };
     let Some(operation) = resource.operation(method) else {
@@ -201,7 +201,7 @@ fn table_of(bucket: &str) -> Option<String> {
 
 fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Route, Problem> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let (resource, bucket, key) = find(path).ok_or_else(Problem::no_such_path)?;
+    let PathMatch { resource, bucket, key } = find(path).ok_or_else(Problem::no_such_path)?;
     let operation = resource
         .operation(method)
         .ok_or_else(|| no_such_method(method, resource))?;
@@ -343,7 +343,7 @@ fn dispatch(
 
 fn operation_of<'a>(method: &Method, target: &'a str) -> Option<(Endpoint, &'a str)> {
     let path = target.split_once('?').map_or(target, |parts| parts.0);
-    let (resource, bucket, _) = find(path)?;
+    let PathMatch { resource, bucket, .. } = find(path)?;
     let operation = resource.operation(method)?;
     Some((operation.endpoint, bucket))
 }

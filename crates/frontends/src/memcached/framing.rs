@@ -79,15 +79,19 @@ impl Framer {
 /// The length of the data that follows a line, if it is a storage command.
 fn data_bytes_of(line: &[u8]) -> Result<Option<usize>, Frame> {
     let words = words_of(line);
-    let (place, options) = match words.clone().next() {
+    let (length_index, options) = match words.clone().next() {
         Some(b"set" | b"add" | b"replace" | b"append" | b"prepend") => (4, 5),
         Some(b"cas") => (4, 6),
         Some(b"ms") => (2, usize::MAX),
         _ => return Ok(None),
     };
     // A key with a space in it would move the length.
-    let is_sound = words.clone().skip(options).all(|word| word == b"noreply");
-    let bytes = words.clone().nth(place).and_then(number::<u32>).filter(|_| is_sound);
+    let is_valid = words.clone().skip(options).all(|word| word == b"noreply");
+    let bytes = words
+        .clone()
+        .nth(length_index)
+        .and_then(number::<u32>)
+        .filter(|_| is_valid);
     bytes
         .map(|bytes| Some(bytes as usize))
         .ok_or_else(|| Frame::Broken("CLIENT_ERROR bad command line format".into()))

@@ -7,7 +7,7 @@ use torc_redis::Caller;
 
 use crate::resp::host::Host;
 use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
-use crate::resp::pubsub::registry::Roster;
+use crate::resp::pubsub::registry::SubscriptionRegistry;
 use crate::resp::table::CommandSpec;
 use crate::resp::table::needs::Needs;
 use crate::resp::wire::args::Args;
@@ -36,7 +36,7 @@ pub(crate) fn check(
     args: Args<'_>,
     rights: &Rights,
     bucket: &str,
-    roster: &Roster,
+    registry: &SubscriptionRegistry,
 ) -> Result<Permit, Denied> {
     let each = |decide: &dyn Fn(&[u8]) -> Result<Permit, Denied>| {
         let mut others = args.words().skip(2);
@@ -51,7 +51,7 @@ pub(crate) fn check(
         Needs::NamedBucket => allows(rights, Need::Read(&bucket_named_in(args))),
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
         Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
-        Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
+        Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, registry))),
         Needs::Monitor => allows(rights, Need::Monitor),
         Needs::Admin => allows(rights, Need::Admin),
     }

@@ -26,13 +26,24 @@ pub use consistent::early_replies::EarlyReplies;
 pub use host::discovery::{Discovery, RedisNode};
 pub use host::hash_cursors::HashCursors;
 pub use host::key_counts::KeyCounts;
-pub use host::request::{Errand, Sending};
+pub use host::request::{HostRequest, RemoteCommands};
 pub use host::scope::Scope;
 pub use host::{Host, ServerFacts, Ticket};
 pub use pubsub::channels::{Channels, SHORT_INBOX_BYTES};
 pub use session::shared::Shared;
 pub use statistics::Total;
-pub use tracking::Source;
+pub use tracking::TrackedGroup;
+
+// Former names.
+#[doc(hidden)]
+#[deprecated = "use `resp::HostRequest`"]
+pub use host::request::HostRequest as Errand;
+#[doc(hidden)]
+#[deprecated = "use `resp::RemoteCommands`"]
+pub use host::request::RemoteCommands as Sending;
+#[doc(hidden)]
+#[deprecated = "use `resp::TrackedGroup`"]
+pub use tracking::TrackedGroup as Source;
 
 #[cfg(test)]
 pub(crate) use wire::refused::of_failure;

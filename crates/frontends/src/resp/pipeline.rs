@@ -15,9 +15,9 @@ use crate::resp::wire::writer::Protocol;
 
 /// A command without a reply, or with one that is not yet sent.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub(crate) struct PendingCommand {
     /// How far it is.
-    pub state: State,
+    pub state: PendingState,
     /// What makes a reply of its outcome.
     pub answer: Answer,
     /// In which form.
@@ -56,18 +56,18 @@ pub(crate) enum ReplyLength {
     Any,
 }
 
-impl Slot {
+impl PendingCommand {
     fn is_awaited(&self) -> bool {
         match self.state {
-            State::Waiting(_) | State::Running => self.length == ReplyLength::Any,
-            State::Done(_) => false,
+            PendingState::Waiting(_) | PendingState::Running => self.length == ReplyLength::Any,
+            PendingState::Done(_) => false,
         }
     }
 }
 
 /// How far a command is.
 #[derive(Debug)]
-pub(crate) enum State {
+pub(crate) enum PendingState {
     /// For its turn. `None`: the answer has its own job, or needs nothing of the core.
     Waiting(Option<Box<Command>>),
     /// For its outcome.
@@ -78,9 +78,9 @@ pub(crate) enum State {
 
 /// What a command must not overtake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Order(u64);
+pub(crate) struct OrderingKey(u64);
 
-impl Order {
+impl OrderingKey {
     /// Nothing: the command is done.
     pub(crate) const FREE: Self = Self(0);
     /// Everything.
@@ -106,10 +106,10 @@ impl Order {
 
 /// The commands in order.
 #[derive(Debug, Default)]
-pub(crate) struct Slots {
-    slots: VecDeque<Slot>,
-    /// Beside `slots`, so that one look over a deep pipeline reads few cache lines.
-    orders: VecDeque<Order>,
+pub(crate) struct PendingCommands {
+    entries: VecDeque<PendingCommand>,
+    /// Beside `entries`, so that one look over a deep pipeline reads few cache lines.
+    orders: VecDeque<OrderingKey>,
     /// The ticket of the front.
     first: u64,
     /// Barriers that are not done.
@@ -119,14 +119,14 @@ pub(crate) struct Slots {
     bytes: usize,
 }
 
-impl Slots {
+impl PendingCommands {
     pub(crate) fn len(&self) -> usize {
-        self.slots.len()
+        self.entries.len()
     }
 
     /// True if every command has its reply.
     pub(crate) fn is_empty(&self) -> bool {
-        self.slots.is_empty()
+        self.entries.is_empty()
     }
 
     /// What all of them hold.
@@ -141,33 +141,33 @@ impl Slots {
 
     /// The ticket that the next slot will have.
     pub(crate) fn next_ticket(&self) -> u64 {
-        self.first + self.slots.len() as u64
+        self.first + self.entries.len() as u64
     }
 
     /// True if a command of this order may start behind all that are here.
-    pub(crate) fn may_start(&self, order: Order) -> bool {
-        if order == Order::BARRIER {
-            return self.slots.is_empty();
+    pub(crate) fn may_start(&self, order: OrderingKey) -> bool {
+        if order == OrderingKey::BARRIER {
+            return self.entries.is_empty();
         }
-        self.barriers == 0 && !self.is_under_way(order, self.slots.len())
+        self.barriers == 0 && !self.is_under_way(order, self.entries.len())
     }
 
     /// Puts a command behind all others.
-    pub(crate) fn push(&mut self, order: Order, slot: Slot) {
-        self.barriers += usize::from(order == Order::BARRIER);
-        self.awaited += usize::from(slot.is_awaited());
-        self.bytes += slot.bytes;
-        self.slots.push_back(slot);
+    pub(crate) fn push(&mut self, order: OrderingKey, entry: PendingCommand) {
+        self.barriers += usize::from(order == OrderingKey::BARRIER);
+        self.awaited += usize::from(entry.is_awaited());
+        self.bytes += entry.bytes;
+        self.entries.push_back(entry);
         self.orders.push_back(order);
     }
 
     /// Lets `join` add a command of so many bytes to the last one, if that has not started. True if it did.
     pub(crate) fn join_last(&mut self, bytes: usize, join: impl FnOnce(&mut Command, &mut Answer) -> bool) -> bool {
-        if let Some(slot) = self.slots.back_mut()
-            && let State::Waiting(Some(command)) = &mut slot.state
-            && join(command, &mut slot.answer)
+        if let Some(entry) = self.entries.back_mut()
+            && let PendingState::Waiting(Some(command)) = &mut entry.state
+            && join(command, &mut entry.answer)
         {
-            slot.bytes += bytes;
+            entry.bytes += bytes;
             self.bytes += bytes;
             return true;
         }
@@ -177,7 +177,7 @@ impl Slots {
     /// The slot with this ticket, counted from the front.
     pub(crate) fn index_of(&self, ticket: u64) -> Option<usize> {
         let index = usize::try_from(ticket.checked_sub(self.first)?).ok()?;
-        (index < self.slots.len()).then_some(index)
+        (index < self.entries.len()).then_some(index)
     }
 
     /// The ticket of a slot.
@@ -186,77 +186,77 @@ impl Slots {
     }
 
     /// The newest slot.
-    pub(crate) fn last(&mut self) -> Option<&mut Slot> {
-        self.slots.back_mut()
+    pub(crate) fn last(&mut self) -> Option<&mut PendingCommand> {
+        self.entries.back_mut()
     }
 
     /// The oldest slot.
-    pub(crate) fn front(&self) -> Option<&Slot> {
-        self.slots.front()
+    pub(crate) fn front(&self) -> Option<&PendingCommand> {
+        self.entries.front()
     }
 
-    pub(crate) fn slot(&mut self, index: usize) -> &mut Slot {
-        &mut self.slots[index]
+    pub(crate) fn at(&mut self, index: usize) -> &mut PendingCommand {
+        &mut self.entries[index]
     }
 
     /// The front, if it is a barrier that has not started.
-    pub(crate) fn waiting_barrier(&mut self) -> Option<&mut Slot> {
-        let slot = self.slots.front_mut()?;
-        (self.orders[0] == Order::BARRIER && matches!(slot.state, State::Waiting(_))).then_some(slot)
+    pub(crate) fn waiting_barrier(&mut self) -> Option<&mut PendingCommand> {
+        let entry = self.entries.front_mut()?;
+        (self.orders[0] == OrderingKey::BARRIER && matches!(entry.state, PendingState::Waiting(_))).then_some(entry)
     }
 
     /// Replaces the bytes that the slot's command holds for its reply.
     pub(crate) fn hold(&mut self, index: usize, before: usize, bytes: usize) {
-        let slot = &mut self.slots[index];
-        slot.bytes = slot.bytes + bytes - before;
+        let entry = &mut self.entries[index];
+        entry.bytes = entry.bytes + bytes - before;
         self.bytes = self.bytes + bytes - before;
     }
 
     /// The slot's command is done: what waited for it may go. Answers what it was.
-    pub(crate) fn complete(&mut self, index: usize) -> Order {
-        let order = std::mem::replace(&mut self.orders[index], Order::FREE);
-        self.barriers -= usize::from(order == Order::BARRIER);
+    pub(crate) fn complete(&mut self, index: usize) -> OrderingKey {
+        let order = std::mem::replace(&mut self.orders[index], OrderingKey::FREE);
+        self.barriers -= usize::from(order == OrderingKey::BARRIER);
         order
     }
 
     /// Keeps a reply until those before it are sent.
     pub(crate) fn keep(&mut self, index: usize, reply: Bytes) {
-        let slot = &mut self.slots[index];
-        self.bytes = self.bytes - slot.bytes + reply.len();
-        self.awaited -= usize::from(slot.is_awaited());
-        slot.bytes = reply.len();
-        slot.state = State::Done(reply);
+        let entry = &mut self.entries[index];
+        self.bytes = self.bytes - entry.bytes + reply.len();
+        self.awaited -= usize::from(entry.is_awaited());
+        entry.bytes = reply.len();
+        entry.state = PendingState::Done(reply);
     }
 
     /// Takes the front off, whose reply is sent.
-    pub(crate) fn pop(&mut self) -> Option<Slot> {
-        let slot = self.slots.pop_front()?;
+    pub(crate) fn pop(&mut self) -> Option<PendingCommand> {
+        let entry = self.entries.pop_front()?;
         self.orders.pop_front();
         self.first += 1;
-        self.awaited -= usize::from(slot.is_awaited());
-        self.bytes -= slot.bytes;
-        Some(slot)
+        self.awaited -= usize::from(entry.is_awaited());
+        self.bytes -= entry.bytes;
+        Some(entry)
     }
 
     /// Takes the front off if its reply is known.
     pub(crate) fn pop_done(&mut self) -> Option<Bytes> {
-        match self.slots.front()?.state {
-            State::Done(_) => match self.pop()?.state {
-                State::Done(reply) => Some(reply),
-                State::Waiting(_) | State::Running => None,
+        match self.entries.front()?.state {
+            PendingState::Done(_) => match self.pop()?.state {
+                PendingState::Done(reply) => Some(reply),
+                PendingState::Waiting(_) | PendingState::Running => None,
             },
-            State::Waiting(_) | State::Running => None,
+            PendingState::Waiting(_) | PendingState::Running => None,
         }
     }
 
     /// The next command of this order from `from` on that waits for nothing else. A barrier ends the search.
-    pub(crate) fn next_ready(&self, order: Order, from: usize) -> Option<usize> {
+    pub(crate) fn next_ready(&self, order: OrderingKey, from: usize) -> Option<usize> {
         for index in from..self.orders.len() {
-            if self.orders[index] == Order::BARRIER {
+            if self.orders[index] == OrderingKey::BARRIER {
                 return None;
             }
             if self.orders[index] == order {
-                return matches!(self.slots[index].state, State::Waiting(_)).then_some(index);
+                return matches!(self.entries[index].state, PendingState::Waiting(_)).then_some(index);
             }
         }
         None
@@ -266,10 +266,10 @@ impl Slots {
     pub(crate) fn next_released(&self, from: usize) -> Option<usize> {
         for index in from..self.orders.len() {
             let order = self.orders[index];
-            if order == Order::BARRIER {
+            if order == OrderingKey::BARRIER {
                 return None;
             }
-            let is_waiting = matches!(self.slots[index].state, State::Waiting(_));
+            let is_waiting = matches!(self.entries[index].state, PendingState::Waiting(_));
             if is_waiting && !self.is_under_way(order, index) {
                 return Some(index);
             }
@@ -278,7 +278,7 @@ impl Slots {
     }
 
     /// True if a command of this order is among the first `count`.
-    fn is_under_way(&self, order: Order, count: usize) -> bool {
+    fn is_under_way(&self, order: OrderingKey, count: usize) -> bool {
         let (front, back) = self.orders.as_slices();
         let in_front = count.min(front.len());
         contains(&front[..in_front], order) || contains(&back[..count - in_front], order)
@@ -286,7 +286,7 @@ impl Slots {
 }
 
 /// In blocks without a branch inside, which the compiler turns into vector compares.
-fn contains(orders: &[Order], order: Order) -> bool {
+fn contains(orders: &[OrderingKey], order: OrderingKey) -> bool {
     let mut blocks = orders.chunks_exact(16);
     for block in &mut blocks {
         if block.iter().fold(false, |found, other| found | (*other == order)) {

@@ -32,7 +32,7 @@ use crate::http::request::object::{self, Capped, NumberOrName, Object};
 
 /// What became of an operation before the core saw it.
 #[derive(Debug)]
-pub(crate) enum Slot {
+pub(crate) enum BatchEntry {
     /// It was submitted. Its outcome follows, with a context under this seal.
     Asked(Seal),
     /// It was submitted to a consistent bucket.
@@ -113,7 +113,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
         is_bulk: has_lowest_urgency(request),
         ..Options::default()
     };
-    let mut slots = Vec::with_capacity(body.operations.count);
+    let mut entries = Vec::with_capacity(body.operations.count);
     let mut commands = Vec::with_capacity(body.operations.count);
     for Object(item) in &body.operations.items {
         let checked = if active(Mutant::BatchCheckedOnce) {
@@ -122,19 +122,19 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
             item
         };
         let permit = allows(request.rights, checked.need()).map_err(Problem::from);
-        slots.push(
+        entries.push(
             match permit.and_then(|permit| command(item, options, request, permit)) {
-                Ok((command, slot)) => {
+                Ok((command, entry)) => {
                     commands.push(command);
-                    slot
+                    entry
                 }
-                Err(problem) => Slot::Refused(problem),
+                Err(problem) => BatchEntry::Refused(problem),
             },
         );
     }
     Ok(Planned {
         command: Command::Batch(Batch { commands }),
-        rendering: Rendering::new(Kind::Batch(slots), None, request.is_head),
+        rendering: Rendering::new(Kind::Batch(entries), None, request.is_head),
     })
 }
 
@@ -146,20 +146,25 @@ fn has_lowest_urgency(request: &Request<'_>) -> bool {
 }
 
 /// One result per slot. Values beyond `bytes_max` of reply are left out, and their results say so.
-pub(crate) fn reply(slots: Vec<Slot>, outcomes: Vec<Outcome>, bytes_max: usize, nodes: &impl NodeNames) -> HttpReply {
+pub(crate) fn reply(
+    entries: Vec<BatchEntry>,
+    outcomes: Vec<Outcome>,
+    bytes_max: usize,
+    nodes: &impl NodeNames,
+) -> HttpReply {
     let mut outcomes = outcomes.into_iter();
     let mut next = || outcomes.next().expect("every operation that was asked has an outcome");
     let mut weakest: Option<Answered> = None;
-    let mut body = String::with_capacity(64 + slots.len() * 128);
+    let mut body = String::with_capacity(64 + entries.len() * 128);
     body.push_str("{\"results\":[");
-    for (index, slot) in slots.into_iter().enumerate() {
+    for (index, entry) in entries.into_iter().enumerate() {
         if index > 0 {
             body.push(',');
         }
-        let answered = match slot {
-            Slot::Refused(problem) => push_problem(&problem, &mut body),
-            Slot::Asked(seal) => push_outcome(next(), &seal, bytes_max, nodes, &mut body),
-            Slot::Called(awaited) => consistent::push_result(&awaited, next(), bytes_max, &mut body),
+        let answered = match entry {
+            BatchEntry::Refused(problem) => push_problem(&problem, &mut body),
+            BatchEntry::Asked(seal) => push_outcome(next(), &seal, bytes_max, nodes, &mut body),
+            BatchEntry::Called(awaited) => consistent::push_result(&awaited, next(), bytes_max, &mut body),
         };
         if let Some(answered) = answered
             && weakest.is_none_or(|known| answered.answered < known.answered)
@@ -252,7 +257,12 @@ pub(crate) fn push_answered(answered: Answered, out: &mut String) {
     out.push_str(if answered.sloppy { ",\"sloppy\":true}" } else { "}" });
 }
 
-fn command(item: &Item<'_>, options: Options, request: &Request<'_>, _: Permit) -> Result<(Command, Slot), Problem> {
+fn command(
+    item: &Item<'_>,
+    options: Options,
+    request: &Request<'_>,
+    _: Permit,
+) -> Result<(Command, BatchEntry), Problem> {
     refuse_fields(item)?;
     let bucket = request
         .catalog
@@ -275,7 +285,7 @@ fn command(item: &Item<'_>, options: Options, request: &Request<'_>, _: Permit) 
         .map(|text| context_of(text.as_bytes(), &seal, request))
         .transpose()?;
     let (action, context) = match item.op {
-        Op::Get => return Ok((Command::Get(Get { target, options }), Slot::Asked(seal))),
+        Op::Get => return Ok((Command::Get(Get { target, options }), BatchEntry::Asked(seal))),
         Op::Put => {
             let ttl = item
                 .ttl
@@ -297,10 +307,10 @@ fn command(item: &Item<'_>, options: Options, request: &Request<'_>, _: Permit) 
         request: None,
         options,
     };
-    Ok((Command::Put(put), Slot::Asked(seal)))
+    Ok((Command::Put(put), BatchEntry::Asked(seal)))
 }
 
-fn call(item: &Item<'_>, bucket: &Bucket, target: Target, options: Options) -> Result<(Command, Slot), Problem> {
+fn call(item: &Item<'_>, bucket: &Bucket, target: Target, options: Options) -> Result<(Command, BatchEntry), Problem> {
     let mut access = Access::new(bucket, target.key, &target.sort, item.context.is_some())?;
     access.conditions = Conditions::of_fields(item.if_match.as_deref(), item.if_none_match.as_deref())?;
     let (job, awaited) = match item.op {
@@ -308,7 +318,7 @@ fn call(item: &Item<'_>, bucket: &Bucket, target: Target, options: Options) -> R
         Op::Put => access.put(&value(item)?, item.ttl)?,
         Op::Delete => access.delete(),
     };
-    Ok((consistent::call(bucket, job, options)?, Slot::Called(awaited)))
+    Ok((consistent::call(bucket, job, options)?, BatchEntry::Called(awaited)))
 }
 
 /// The value of a put whose fields are all legal.

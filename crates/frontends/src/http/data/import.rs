@@ -104,17 +104,17 @@ pub(crate) fn reply(outcome: Outcome, count: usize) -> HttpReply {
         whole => vec![((0..count).collect(), whole)],
     };
     let mut skipped = 0;
-    for (places, outcome) in parts {
+    for (indexes, outcome) in parts {
         let Outcome::Replies(replies, _) = outcome else {
             continue;
         };
-        for (place, result) in places.into_iter().zip(operations::results::<bool>(&replies)) {
+        for (index, result) in indexes.into_iter().zip(operations::results::<bool>(&replies)) {
             if let Some(Ok(is_taken)) = result {
-                is_answered[place] = true;
+                is_answered[index] = true;
                 skipped += u64::from(!is_taken);
             }
         }
     }
-    let failed = Vec::from_iter((0..count).filter(|place| !is_answered[*place]));
+    let failed = Vec::from_iter((0..count).filter(|index| !is_answered[*index]));
     HttpReply::document(&json!({ "skipped": skipped, "failed": failed }))
 }

@@ -85,7 +85,7 @@ fn siblings(record: &SiblingsRecord, seal: &Seal, nodes: &impl NodeNames) -> Map
             let mut parts = payload(&version.payload);
             parts.insert("dot".into(), names::dot(*dot, nodes).into());
             parts.insert("written_at".into(), dates::rfc3339(version.written_at.wall()).into());
-            parts.insert("expires_at".into(), moment(version.expires_at));
+            parts.insert("expires_at".into(), date_or_null(version.expires_at));
             Value::Object(parts)
         })
         .collect();
@@ -113,7 +113,7 @@ fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<Stri
         ("dot", names::dot(record.timestamp.dot, nodes).into()),
         ("clock", clock(record.timestamp.hlc)),
         ("written_at", dates::rfc3339(record.timestamp.hlc.wall()).into()),
-        ("expires_at", moment(record.expires_at())),
+        ("expires_at", date_or_null(record.expires_at())),
         ("expiry_clock", clock(record.expiry.timestamp.hlc)),
         ("cleared_at", clock(record.cleared_at)),
         ("requests", requests(&record.marks, nodes)),
@@ -179,7 +179,7 @@ fn clock(hlc: Hlc) -> Value {
     json!({ "at": dates::rfc3339(hlc.wall()), "count": hlc.0 & 0xffff })
 }
 
-fn moment(at: Option<Wall>) -> Value {
+fn date_or_null(at: Option<Wall>) -> Value {
     at.map(dates::rfc3339).into()
 }
 

@@ -16,7 +16,7 @@ use torc_core::model::outcome::{
 };
 use torc_core::model::seal::Seal;
 
-use crate::http::data::batch::{self, Slot};
+use crate::http::data::batch::{self, BatchEntry};
 use crate::http::data::consistent::Awaited;
 use crate::http::data::{import, inspect};
 use crate::http::encoding::names::NodeNames;
@@ -52,7 +52,7 @@ pub(crate) enum Kind {
     SortKeys(Seal),
     /// With that of the bucket.
     Keys(Seal),
-    Batch(Vec<Slot>),
+    Batch(Vec<BatchEntry>),
     /// Anything in a consistent bucket.
     Call(Awaited),
     Export,
@@ -78,10 +78,10 @@ impl Rendering {
     /// The first operation of a batch that the client's grants forbid.
     #[must_use]
     pub fn forbidden(&self) -> Option<&Problem> {
-        let Kind::Batch(slots) = &self.kind else { return None };
-        slots.iter().find_map(|slot| match slot {
-            Slot::Refused(problem) if problem.code == Code::Forbidden => Some(problem),
-            Slot::Refused(_) | Slot::Asked(_) | Slot::Called(_) => None,
+        let Kind::Batch(entries) = &self.kind else { return None };
+        entries.iter().find_map(|entry| match entry {
+            BatchEntry::Refused(problem) if problem.code == Code::Forbidden => Some(problem),
+            BatchEntry::Refused(_) | BatchEntry::Asked(_) | BatchEntry::Called(_) => None,
         })
     }
 
@@ -90,7 +90,9 @@ impl Rendering {
     #[must_use]
     pub fn reply(self, outcome: Outcome, nodes: &impl NodeNames) -> HttpReply {
         let mut reply = match (self.kind, outcome) {
-            (Kind::Batch(slots), Outcome::Batch(outcomes)) => batch::reply(slots, outcomes, GATHER_BYTES_MAX, nodes),
+            (Kind::Batch(entries), Outcome::Batch(outcomes)) => {
+                batch::reply(entries, outcomes, GATHER_BYTES_MAX, nodes)
+            }
             (Kind::Call(awaited), outcome) => awaited.reply(outcome),
             (kind, Outcome::Failed(failure)) => failed(&kind, failure).reply(),
             (Kind::Value { wants_json, seal }, Outcome::Found(found)) => value(*found, wants_json, &seal, nodes),

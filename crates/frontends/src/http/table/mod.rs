@@ -392,22 +392,32 @@ impl Resource {
     }
 }
 
+/// The resource that a path names, and the variable parts of the path, still percent-encoded.
+pub(crate) struct PathMatch<'a> {
+    pub resource: &'static Resource,
+    /// Under the paths of users and of DynamoDB, the name of the user or the operation. Empty if the path has none.
+    pub bucket: &'a str,
+    /// Under the paths of users, the id of a key. Empty if the path has none.
+    pub key: &'a str,
+}
+
 /// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after
 /// it is the key. A user and the id of its key take the same places.
 #[must_use]
-pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
+pub(crate) fn find(path: &str) -> Option<PathMatch<'_>> {
     for resource in RESOURCES {
         let Some(rest) = path.strip_prefix(resource.prefix) else {
             continue;
         };
+        let found = |bucket, key| Some(PathMatch { resource, bucket, key });
         match (resource.tail, rest.split_once('/')) {
-            (Tail::Nothing, _) if rest.is_empty() => return Some((resource, "", "")),
-            (Tail::Bucket | Tail::Operation, None) => return Some((resource, rest, "")),
-            (Tail::BucketAndKey, Some((bucket, key))) => return Some((resource, bucket, key)),
-            (Tail::User(""), None) => return Some((resource, rest, "")),
-            (Tail::User(end), Some((user, _))) if rest[user.len()..] == *end => return Some((resource, user, "")),
+            (Tail::Nothing, _) if rest.is_empty() => return found("", ""),
+            (Tail::Bucket | Tail::Operation, None) => return found(rest, ""),
+            (Tail::BucketAndKey, Some((bucket, key))) => return found(bucket, key),
+            (Tail::User(""), None) => return found(rest, ""),
+            (Tail::User(end), Some((user, _))) if rest[user.len()..] == *end => return found(user, ""),
             (Tail::UserAndKey, Some((user, key))) if key.starts_with("keys/") => {
-                return Some((resource, user, &key["keys/".len()..]));
+                return found(user, &key["keys/".len()..]);
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use torc_core::base::time::Hlc;
 use torc_core::model::causality::{Dot, Value as Stored};
 use torc_core::model::outcome::{Answered, Found, Outcome, Sibling};
 
-use crate::http::data::batch::{Slot, reply};
+use crate::http::data::batch::{BatchEntry, reply};
 
 use crate::http::tests::server::{Server, error, header, json as body_of};
 
@@ -225,9 +225,13 @@ fn values_past_the_bound_of_an_answer_are_left_out_and_their_results_say_so() {
         }))
     };
     let seal = server.seals.of_key("default", b"k");
-    let slots = vec![Slot::Asked(seal), Slot::Asked(seal), Slot::Asked(seal)];
+    let entries = vec![
+        BatchEntry::Asked(seal),
+        BatchEntry::Asked(seal),
+        BatchEntry::Asked(seal),
+    ];
     let outcomes = vec![found(3_000), found(3_000), found(3)];
-    let answer = reply(slots, outcomes, 5_000, &*server.ring);
+    let answer = reply(entries, outcomes, 5_000, &*server.ring);
     assert!(answer.body.len() <= 5_000, "{} bytes", answer.body.len());
     let results = body_of(&answer)["results"].clone();
     let statuses: Vec<u64> = (0..3).filter_map(|i| results[i]["status"].as_u64()).collect();

@@ -61,7 +61,7 @@ fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
     let wide = put(&mut cluster, "wide", &json!({ "n": 5 })).expect("it may wait for a fifth node");
     assert_eq!(put(&mut cluster, "wide", &wide).expect("nothing changes"), wide);
     let settings = json!({ "storage": "memory", "ttl": 60, "w": 1, "placement": { "dc1": 2 } });
-    let mut bucket = put(&mut cluster, "cache", &settings).expect("it is sound");
+    let mut bucket = put(&mut cluster, "cache", &settings).expect("it is valid");
     assert_eq!(
         json!([bucket["n"], bucket["w"], bucket["durability"], bucket["ttl"]]),
         json!([2, "1", "buffered", 60])
@@ -184,7 +184,7 @@ fn a_redis_database_can_be_any_bucket() {
     let mut cluster = four_nodes();
     cluster
         .apply(2, Command::SetDatabases { expected: 1, databases })
-        .expect("it is sound");
+        .expect("it is valid");
     let catalog = Cluster::from_bytes(&cluster.to_bytes()).expect("a cluster").catalog();
     let names = [0, 1, 2, 15, 256].map(|number| catalog.database(number).map_or("", |name| name));
     assert_eq!(names, ["strong", "strong", "", "default", ""]);
@@ -221,7 +221,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
                 voters,
             },
         )
-        .expect("it is sound");
+        .expect("it is valid");
     for lost in [&replicas[..1], &replicas[..2]] {
         let mut survey = Survey::default();
         survey.away.extend(lost);
@@ -240,8 +240,8 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
 #[test]
 fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot_be_met() {
     let mut cluster = four_nodes();
-    put(&mut cluster, "pair", &json!({ "n": 2 })).expect("it is sound");
-    put(&mut cluster, "all", &json!({ "n": 4, "w": 4 })).expect("it is sound");
+    put(&mut cluster, "pair", &json!({ "n": 2 })).expect("it is valid");
+    put(&mut cluster, "all", &json!({ "n": 4, "w": 4 })).expect("it is valid");
     for is_n3_ready in [true, false] {
         let usage = |id| Usage {
             is_ready: id != 3 || is_n3_ready,
@@ -269,7 +269,7 @@ fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot
 #[test]
 fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
     let mut cluster = four_nodes();
-    put(&mut cluster, "single", &json!({ "n": 1 })).expect("it is sound");
+    put(&mut cluster, "single", &json!({ "n": 1 })).expect("it is valid");
     let usage = Usage {
         data_bytes: 16_000,
         is_ready: true,
@@ -314,8 +314,8 @@ fn mentions_in_a_rescue(features: u64, words: &str) -> [usize; 2] {
         ..Member::named(name)
     });
     let mut cluster = Cluster::found(7, 16, members.into(), Bucket::initial());
-    put(&mut cluster, "wide", &json!({ "mode": "consistent", "groups": 1 })).expect("it is sound");
-    put(&mut cluster, "whole", &json!({ "mode": "consistent" })).expect("it is sound");
+    put(&mut cluster, "wide", &json!({ "mode": "consistent", "groups": 1 })).expect("it is valid");
+    put(&mut cluster, "whole", &json!({ "mode": "consistent" })).expect("it is valid");
     let ring = Ring::of(cluster.clone().into());
     let [split, whole] = ["wide", "whole"].map(|name| GroupId::of(ring.catalog().named(name).expect("it is there").id));
     let mentions = |bucket: &str, group: GroupId| {

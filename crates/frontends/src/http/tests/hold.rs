@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::Value;
 
 use crate::http::reply::HttpReply;
-use crate::http::table;
+use crate::http::table::{self, PathMatch};
 use crate::http::tests::schema;
 
 /// Headers that every HTTP answer may have.
@@ -15,7 +15,7 @@ pub(crate) fn hold(method: &Method, target: &str, reply: &HttpReply) {
     let what = format!("{method} {target} → {reply:?}");
     let path = target.split_once('?').map_or(target, |parts| parts.0);
     let status = reply.status.as_str();
-    let found = table::find(path).and_then(|(resource, ..)| Some((resource, resource.operation(method)?)));
+    let found = table::find(path).and_then(|PathMatch { resource, .. }| Some((resource, resource.operation(method)?)));
     if method == Method::HEAD {
         assert!(reply.body.is_empty(), "an answer to HEAD has no body: {what}");
     }

@@ -135,7 +135,7 @@ fn every_row_is_routed_to_what_it_says() {
     let mut endpoints = Vec::new();
     for resource in RESOURCES {
         let path = path(resource);
-        let (found, ..) = find(&path).expect("a path of the table is found");
+        let found = find(&path).expect("a path of the table is found").resource;
         assert_eq!(found.template(), resource.template());
         for operation in resource.operations {
             endpoints.push(operation.endpoint.id());

@@ -29,7 +29,7 @@ pub struct Selection {
 }
 
 #[derive(Default)]
-struct Draft {
+struct SelectionBuilder {
     text: String,
     starts: Vec<(u64, usize)>,
 }
@@ -75,17 +75,21 @@ impl<W> Audience<W> {
     /// Gives each watcher that the commits concern its events. With `None` there were too many, and it has to read the
     /// commits by itself.
     pub fn share(&self, bucket: BucketId, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
-        let (mut drafts, mut bytes) = (BTreeMap::<&Filter, Option<Draft>>::new(), 0);
+        let (mut builders, mut bytes) = (BTreeMap::<&Filter, Option<SelectionBuilder>>::new(), 0);
         for commit in commits {
             for (filter, changes) in self.concerned(commit) {
-                let is_only = drafts.len() == usize::from(drafts.contains_key(filter));
-                let draft = drafts.entry(filter).or_insert_with(|| Some(Draft::default()));
-                draft.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
-                bytes += draft.as_mut().map_or(0, |draft| draft.push(bucket, commit, &changes));
+                let is_only = builders.len() == usize::from(builders.contains_key(filter));
+                let builder = builders
+                    .entry(filter)
+                    .or_insert_with(|| Some(SelectionBuilder::default()));
+                builder.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
+                bytes += builder
+                    .as_mut()
+                    .map_or(0, |builder| builder.push(bucket, commit, &changes));
             }
         }
-        for (filter, draft) in drafts {
-            let selection = draft.map(Draft::finish);
+        for (filter, builder) in builders {
+            let selection = builder.map(SelectionBuilder::finish);
             (self.by_filter[filter].values()).for_each(|watcher| give(watcher, selection.as_ref()));
         }
     }
@@ -128,7 +132,7 @@ impl Selection {
     }
 }
 
-impl Draft {
+impl SelectionBuilder {
     /// How many bytes it has added.
     fn push(&mut self, bucket: BucketId, commit: &Commit, changes: &[&Change]) -> usize {
         let start = self.text.len();

@@ -50,8 +50,16 @@ struct Database {
     count: KeyCount,
     /// `None` once nothing more is asked.
     next: Option<Question>,
-    /// What the walk has seen so far: keys, those that expire, and the sum of their ttls.
-    seen: (u64, u64, u64),
+    seen: Seen,
+}
+
+/// What the walk over an available bucket has seen so far.
+#[derive(Debug, Default)]
+struct Seen {
+    keys: u64,
+    expiring: u64,
+    /// The sum of the expiring keys' times to live.
+    ttls_ms: u64,
 }
 
 #[derive(Debug)]
@@ -85,7 +93,7 @@ impl Keyspace {
                 bucket: bucket.id,
                 count,
                 next,
-                seen: (0, 0, 0),
+                seen: Seen::default(),
             }
         };
         Self {
@@ -205,7 +213,11 @@ impl Database {
     }
 
     fn on_page(&mut self, page: KeysPage, pages: u32, now: Wall) -> u64 {
-        let (keys, expiring, ttls_ms) = &mut self.seen;
+        let Seen {
+            keys,
+            expiring,
+            ttls_ms,
+        } = &mut self.seen;
         *keys += page.items.len() as u64;
         for at in page.items.iter().filter_map(|item| item.expires_at) {
             *expiring += 1;

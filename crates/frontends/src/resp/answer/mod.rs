@@ -24,7 +24,7 @@ use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
 use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::seal::Seal;
 
-use crate::resp::host::request::Errand;
+use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;
 use crate::resp::wire::refused::{Refused, of_failure};
@@ -53,7 +53,7 @@ pub(crate) enum Next {
     /// One more command, whose outcome this answer takes.
     Ask(Command, Answer),
     /// The same for an errand.
-    Send(Errand, Answer),
+    Send(HostRequest, Answer),
 }
 
 /// A time to live as a command shows it.
@@ -71,9 +71,9 @@ pub(crate) enum Answer {
     /// Nothing: the reply is written already.
     Silent,
     /// The replies of a consistent bucket.
-    Job(Run),
+    Job(JobRun),
     /// An errand that is sent when its turn comes.
-    Errand(Box<Errand>),
+    HostRequest(Box<HostRequest>),
     /// The reply that an errand has brought.
     Told,
     /// The first call of the tracker for a bucket. Only CLIENT TRACKING has a reply.

@@ -12,7 +12,7 @@ use torc_redis::{JobBuilder, Reply};
 
 use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next};
-use crate::resp::host::request::{Errand, Sending};
+use crate::resp::host::request::{HostRequest, RemoteCommands};
 use crate::resp::wire::refused::of_failure;
 
 const IN_BOTH_PLACES: &str = "ERR a key was written while it was copied, so all are in both places now";
@@ -23,7 +23,7 @@ pub(crate) enum Destination {
     /// A bucket, and the key's name there.
     Bucket(BucketId, Bytes),
     /// Its batches hold what comes before the keys.
-    Server(Sending),
+    Server(RemoteCommands),
 }
 
 #[derive(Debug)]
@@ -162,20 +162,20 @@ impl Transfer {
                 let command = transaction(*bucket, &[], restores);
                 Ok(Next::Ask(command, self.at(Stage::Restore)))
             }
-            Destination::Server(sending) => {
-                let mut sending = sending.clone();
-                sending.batches.push(restores);
-                Ok(Next::Send(Errand::Send(sending), self.at(Stage::Restore)))
+            Destination::Server(remote) => {
+                let mut remote = remote.clone();
+                remote.batches.push(restores);
+                Ok(Next::Send(HostRequest::Send(remote), self.at(Stage::Restore)))
             }
         }
     }
 
     /// Takes the lines of the other server. Keys that it has refused stay.
     fn on_sent(mut self: Box<Self>, lines: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
-        let Destination::Server(sending) = &self.destination else {
+        let Destination::Server(remote) = &self.destination else {
             return Err(MISFIT.into());
         };
-        let first = sending.batches.iter().map(Vec::len).sum();
+        let first = remote.batches.iter().map(Vec::len).sum();
         self.refusal = lines
             .iter()
             .find_map(error_in)

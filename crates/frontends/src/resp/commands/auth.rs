@@ -1,7 +1,7 @@
 //! Authentication: AUTH, the same within HELLO, and ACL. No reply repeats a word of theirs.
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::wire::refused::Refused;
 
 /// After this many wrong keys in a row the connection is closed.
@@ -12,7 +12,7 @@ pub(crate) const HELLO_WITHOUT_KEY: &str = "NOAUTH HELLO must be called with the
     protocol version at the same time";
 
 /// `AUTH [user] key`. An unsecured node answers as a Redis without a password.
-pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn auth(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (user, key) = match call.args.len() {
         2 => (None, call.args.at(1)),
         3 => (Some(call.args.at(1)), call.args.at(2)),
@@ -27,7 +27,7 @@ pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
         return Ok(refused);
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// At an unsecured node the default user needs no password, and there is no other.
@@ -39,7 +39,7 @@ pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
 }
 
 /// Shows a key to a secured node. If the command ends here, its error is written, and this is its plan.
-pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<Plan> {
+pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<CommandPlan> {
     let before = call.host.identity().clone();
     let fits = call.host.authenticate(user, key);
     let (session, identity) = (&mut *call.session, call.host.identity());
@@ -59,19 +59,23 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
         session.wrong_keys += 1;
         call.reply.error(WRONG_KEY);
         let is_last = has_lost || session.wrong_keys >= TRIES_MAX;
-        return Some(if is_last { Plan::RepliedLast } else { Plan::Replied });
+        return Some(if is_last {
+            CommandPlan::RepliedLast
+        } else {
+            CommandPlan::Replied
+        });
     }
-    (session.wrong_keys, session.stranger_bytes) = (0, 0);
+    (session.wrong_keys, session.unauthenticated_bytes) = (0, 0);
     session.channels.roster.note_user(session.id, Some(&identity.user));
     has_lost.then(|| {
         call.reply
             .error("NOPERM the connection has subscriptions that its new user may not have, so it is closed");
-        Plan::RepliedLast
+        CommandPlan::RepliedLast
     })
 }
 
 /// `ACL WHOAMI`
-pub(crate) fn acl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn acl(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match (call.args.at(1).to_ascii_lowercase().as_slice(), call.args.len()) {
         (b"whoami", 2) => call.reply.bulk(call.host.identity().user.as_bytes()),
         (b"help", 2) => call.reply.lines(&["ACL WHOAMI"]),
@@ -82,5 +86,5 @@ pub(crate) fn acl(call: &mut Call<'_>) -> Result<Plan, Refused> {
             ));
         }
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

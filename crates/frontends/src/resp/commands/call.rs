@@ -13,10 +13,10 @@ use torc_core::model::seal::Seal;
 
 use crate::resp::access;
 use crate::resp::answer::{Answer, Gather, Gathering, StringPart};
-use crate::resp::consistent::job::Run;
+use crate::resp::consistent::job::JobRun;
 use crate::resp::host::scope::{Scope, target};
 use crate::resp::host::{Host, ServerFacts};
-use crate::resp::pipeline::{Order, Slots};
+use crate::resp::pipeline::{OrderingKey, PendingCommands};
 use crate::resp::session::transaction::Transaction;
 use crate::resp::session::{Replying, Session};
 use crate::resp::table::CommandSpec;
@@ -36,14 +36,14 @@ pub(crate) struct Call<'a> {
     pub session: &'a mut Session,
     pub host: &'a mut dyn Host,
     /// The commands before this one that have no reply yet.
-    pub slots: &'a Slots,
+    pub pending: &'a PendingCommands,
     /// Where a handler writes the answer that it gives itself.
     pub reply: Writer<'a>,
 }
 
 /// What becomes of a command.
 #[derive(Debug)]
-pub(crate) enum Plan {
+pub(crate) enum CommandPlan {
     /// The handler wrote the answer.
     Replied,
     /// The handler wrote the answer; nothing is read after this command.
@@ -57,7 +57,7 @@ pub(crate) enum Plan {
     /// EXEC in an available bucket: these commands as one barrier.
     Transaction(Transaction),
     /// A job of its own for a consistent bucket.
-    Job(Run),
+    Job(JobRun),
     /// CLIENT REPLY.
     Replying(Replying),
 }
@@ -153,10 +153,10 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub(crate) fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<Plan, Refused> {
+    pub(crate) fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<CommandPlan, Refused> {
         let (scope, key) = (self.scope()?, self.args.bytes(1));
         let answer = answer(scope.target(key.clone()));
-        Ok(Plan::Key(scope.get(key), answer))
+        Ok(CommandPlan::Key(scope.get(key), answer))
     }
 
     /// A read of a part of the string at word 1. It is answered inline if the node has it in memory and no earlier
@@ -164,14 +164,14 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub(crate) fn string(&mut self, part: StringPart) -> Result<Plan, Refused> {
+    pub(crate) fn string(&mut self, part: StringPart) -> Result<CommandPlan, Refused> {
         let bucket = self.bucket()?.id;
         let key = self.args.at(1);
-        if self.slots.may_start(Order::of_key(bucket, key)) {
+        if self.pending.may_start(OrderingKey::of_key(bucket, key)) {
             let reply = &mut self.reply;
             let mut show = |value: Option<&Bytes>| part.write(value, reply);
             if self.host.show_now(bucket, key, &self.session.options, &mut show) {
-                return Ok(Plan::Replied);
+                return Ok(CommandPlan::Replied);
             }
         }
         self.get(|target| Answer::String(part, target))
@@ -181,18 +181,18 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub(crate) fn update(&mut self, update: Update, answer: Answer) -> Result<Plan, Refused> {
+    pub(crate) fn update(&mut self, update: Update, answer: Answer) -> Result<CommandPlan, Refused> {
         let command = self.scope()?.update(self.args.bytes(1), update);
-        Ok(Plan::Key(command, answer))
+        Ok(CommandPlan::Key(command, answer))
     }
 
     /// A look at the key at word 1.
     ///
     /// # Errors
     /// NOBUCKET.
-    pub(crate) fn view(&mut self, want: Want, answer: Answer) -> Result<Plan, Refused> {
+    pub(crate) fn view(&mut self, want: Want, answer: Answer) -> Result<CommandPlan, Refused> {
         let command = self.scope()?.view(self.args.bytes(1), want);
-        Ok(Plan::Key(command, answer))
+        Ok(CommandPlan::Key(command, answer))
     }
 
     /// All that the command names, part by part.

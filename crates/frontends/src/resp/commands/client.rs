@@ -4,12 +4,12 @@ use torc_core::access::{Denied, Need};
 use torc_redis::number;
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::info::{REDIS_VERSION, mode};
 use crate::resp::commands::{auth, other_clients, tracking};
-use crate::resp::pubsub::channels::Kind;
+use crate::resp::pubsub::channels::SubscriptionKind;
 use crate::resp::session::Replying;
-use crate::resp::session::choice::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Protocol;
 
@@ -17,14 +17,15 @@ use crate::resp::wire::writer::Protocol;
 const NAME_BYTES_MAX: usize = 1_024;
 
 /// `SELECT index`
-pub(crate) fn select(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    call.session.choose(Choice::database(call.args)?, call.host.catalog())?;
+pub(crate) fn select(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
+    call.session
+        .choose(BucketChoice::database(call.args)?, call.host.catalog())?;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `HELLO [protover [AUTH username password] [SETNAME clientname]]`
-pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hello(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let mut protocol = call.session.protocol;
     let (mut name, mut credentials) = (None, None);
     let is_open = access::is_open(call.host);
@@ -91,22 +92,22 @@ pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     reply.bulk(b"modules");
     reply.array(0);
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `RESET`
-pub(crate) fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn reset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.reset();
     call.host.forget_identity();
     call.session.channels.roster.note_user(call.session.id, None);
     set_name(call, String::new());
     call.reply.protocol = Protocol::Resp2;
     call.reply.simple("RESET");
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `CLIENT subcommand …`
-pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn client(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let words = call.args.len();
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let expected = match subcommand.as_slice() {
@@ -133,7 +134,7 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 .into_iter()
                 .find(|choice| call.args.is(2, choice.0))
                 .ok_or(Refused::SYNTAX)?;
-            return Ok(Plan::Replying(wanted.1));
+            return Ok(CommandPlan::Replying(wanted.1));
         }
         b"unblock" => other_clients::unblock(call)?,
         b"tracking" => return tracking::tracking(call),
@@ -196,7 +197,7 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
             call.reply.lines(&lines);
         }
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn set_name(call: &mut Call<'_>, name: String) {
@@ -233,8 +234,8 @@ pub(super) fn own_line(call: &Call<'_>) -> String {
         session.address,
         session.name,
         session.database(),
-        count(Kind::Channel),
-        count(Kind::Pattern),
+        count(SubscriptionKind::Channel),
+        count(SubscriptionKind::Pattern),
         session
             .transaction
             .as_ref()

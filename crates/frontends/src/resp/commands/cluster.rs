@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::host::discovery::{Discovery, RedisNode};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
@@ -30,29 +30,29 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
 }
 
 /// `READONLY`: followers may answer the connection's reads, until it writes or watches a key.
-pub(crate) fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readonly(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_watching = call.session.watches.are_outside(None);
     call.session.reads_stale = !is_watching && !call.host.discovery().ignores_readonly;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `READWRITE`
-pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.reads_stale = false;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `ASKING`: any node takes any command.
-pub(crate) fn asking(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn asking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     discovery(call)?;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `CLUSTER SLOTS|SHARDS|NODES|INFO|MYID`, `CLUSTER KEYSLOT key`
-pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn cluster(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let discovery = discovery(call)?;
     let subcommand = call.args.words().nth(1).ok_or_else(|| Refused::arity("cluster"))?;
     let reply = &mut call.reply;
@@ -73,7 +73,7 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
         }
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// The nodes with slots, by their index.

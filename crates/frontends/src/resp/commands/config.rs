@@ -13,8 +13,8 @@ use torc_redis::notifications::{events_text, parse_events};
 use torc_redis::{glob, number};
 
 use crate::resp::answer::Answer;
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::host::request::Errand;
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::host::request::HostRequest;
 use crate::resp::matcher::keep_matching;
 use crate::resp::statistics::{SlowLog, Tally};
 use crate::resp::wire::refused::Refused;
@@ -37,7 +37,7 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 /// `CONFIG GET parameter …`, `SET parameter value …`, `RESETSTAT`
-pub(crate) fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn config(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match call.args.at(1).to_ascii_lowercase().as_slice() {
         b"get" if call.args.len() >= 3 => read(call)?,
         b"set" if call.args.len() >= 4 && call.args.len().is_multiple_of(2) => return write(call),
@@ -59,7 +59,7 @@ pub(crate) fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
         b"get" | b"set" | b"resetstat" | b"rewrite" | b"help" => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn read(call: &mut Call<'_>) -> Result<(), Refused> {
@@ -132,7 +132,7 @@ fn numbers(log: &SlowLog) -> [(&'static str, &AtomicI64, RangeInclusive<i64>); 3
 }
 
 /// A value that a parameter has already needs no grant. Nothing is set unless all can be.
-fn write(call: &mut Call<'_>) -> Result<Plan, Refused> {
+fn write(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (parameters, shared) = (parameters(call), call.session.shared.clone());
     let (numbers, mut changes, mut events) = (numbers(&shared.statistics.slow_log), Vec::new(), None);
     for index in (2..call.args.len()).step_by(2) {
@@ -191,8 +191,10 @@ fn write(call: &mut Call<'_>) -> Result<Plan, Refused> {
         .into_iter()
         .for_each(|(setting, number)| setting.store(number, Relaxed));
     if let Some(events) = events {
-        return Ok(Plan::Pause(Answer::Errand(Box::new(Errand::SetEvents(events)))));
+        return Ok(CommandPlan::Pause(Answer::HostRequest(Box::new(
+            HostRequest::SetEvents(events),
+        ))));
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

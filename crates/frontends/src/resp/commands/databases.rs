@@ -8,9 +8,9 @@ use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
 
 use crate::resp::answer::{Answer, Destination, Transfer};
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::host::request::{Errand, Sending};
-use crate::resp::session::choice::Choice;
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::host::request::{HostRequest, RemoteCommands};
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 
@@ -22,7 +22,7 @@ fn source(call: &mut Call<'_>) -> Result<BucketId, Refused> {
 }
 
 /// `MOVE key database`
-pub(crate) fn move_key(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn move_key(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     to_database(call, 2, 1, false)
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn names_database(args: Args<'_>) -> bool {
 }
 
 /// `COPY source destination DB database [REPLACE]`
-pub(crate) fn copy(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn copy(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     source(call)?;
     let (mut database, mut replaces, mut indexes) = (None, false, 3..call.args.len());
     while let Some(index) = indexes.next() {
@@ -46,9 +46,14 @@ pub(crate) fn copy(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// The database and the new name are at these words.
-fn to_database(call: &mut Call<'_>, database_at: usize, name_at: usize, replaces: bool) -> Result<Plan, Refused> {
+fn to_database(
+    call: &mut Call<'_>,
+    database_at: usize,
+    name_at: usize,
+    replaces: bool,
+) -> Result<CommandPlan, Refused> {
     let (source, catalog) = (source(call)?, Arc::clone(call.host.catalog()));
-    let choice = Choice::database(call.args.from(database_at - 1))?;
+    let choice = BucketChoice::database(call.args.from(database_at - 1))?;
     choice
         .name(&catalog)
         .map(|name| call.need(Need::Write(name)))
@@ -69,11 +74,11 @@ fn to_database(call: &mut Call<'_>, database_at: usize, name_at: usize, replaces
         replaces,
         call.spec.name == "copy",
     );
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `MIGRATE host port key|"" database timeout [COPY] [REPLACE] [AUTH password] [AUTH2 user password] [KEYS key …]`
-pub(crate) fn migrate(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn migrate(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (args, mut keys, mut first) = (call.args, vec![call.args.bytes(3)], Vec::new());
     let (mut keeps_source, mut replaces, mut index) = (false, false, 6);
     while index < args.len() {
@@ -105,7 +110,7 @@ pub(crate) fn migrate(call: &mut Call<'_>) -> Result<Plan, Refused> {
     // The other server would refuse a key the second time.
     keys.sort();
     keys.dedup();
-    let sending = Sending {
+    let remote = RemoteCommands {
         host: args.shown(1),
         port: u16::try_from(args.integer(2)?).map_err(|_| Refused::NOT_AN_INTEGER)?,
         timeout_ms: u64::try_from(args.integer(5)?)
@@ -114,28 +119,21 @@ pub(crate) fn migrate(call: &mut Call<'_>) -> Result<Plan, Refused> {
             .unwrap_or(1_000),
         batches: vec![first],
     };
-    let (command, answer) = Transfer::start(
-        source(call)?,
-        keys,
-        Destination::Server(sending),
-        replaces,
-        keeps_source,
-    );
-    Ok(Plan::Barrier(command, answer))
+    let (command, answer) = Transfer::start(source(call)?, keys, Destination::Server(remote), replaces, keeps_source);
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `SWAPDB first second`: the two numbers swap their buckets, for all clients of the cluster.
-pub(crate) fn swapdb(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn swapdb(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let number = |index: usize, which: &str| {
         let number = call
             .args
             .integer(index)
             .map_err(|_| Refused::of(format!("ERR invalid {which} DB index")))?;
-        Choice::database(call.args.from(index - 1))?.bucket(call.host.catalog())?;
+        BucketChoice::database(call.args.from(index - 1))?.bucket(call.host.catalog())?;
         Ok::<_, Refused>(number as u8)
     };
-    Ok(Plan::Pause(Answer::Errand(Box::new(Errand::SwapDatabases(
-        number(1, "first")?,
-        number(2, "second")?,
-    )))))
+    Ok(CommandPlan::Pause(Answer::HostRequest(Box::new(
+        HostRequest::SwapDatabases(number(1, "first")?, number(2, "second")?),
+    ))))
 }

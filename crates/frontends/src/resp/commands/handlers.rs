@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::{
     auth, client, cluster, config, databases, hashes, info, introspection, keys, pubsub, scans, sentinel, server,
     statistics, strings, torc, transactions,
@@ -11,7 +11,7 @@ use crate::resp::table::{COMMANDS, CommandSpec};
 use crate::resp::wire::refused::Refused;
 
 /// Runs a command outside a job, and says what the connection does next.
-pub(crate) type Handler = fn(&mut Call<'_>) -> Result<Plan, Refused>;
+pub(crate) type Handler = fn(&mut Call<'_>) -> Result<CommandPlan, Refused>;
 
 /// The data commands that available buckets support.
 #[rustfmt::skip]

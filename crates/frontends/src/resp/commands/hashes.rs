@@ -7,13 +7,13 @@ use torc_core::model::outcome::{Cause, Failure};
 use crate::resp::answer::{
     AllFields, Answer, Fields, Gathering, HashPart, HashScan, Items, RANDOM_FIELDS_MAX, RandomFields,
 };
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::scans::Page;
 use crate::resp::host::hash_cursors::Walked;
 use crate::resp::wire::refused::{Refused, of_failure};
 
 /// `HSET key field value …`, `HMSET`
-pub(crate) fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if !call.args.len().is_multiple_of(2) {
         return Err(Refused::arity(call.spec.name));
     }
@@ -31,9 +31,9 @@ pub(crate) fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// Several fields may be too many or too long for one step. They go part after part, as one command on the key.
-fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<Plan, Refused> {
+fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<CommandPlan, Refused> {
     let (command, answer) = call.gather(what)?;
-    Ok(Plan::Key(command, answer))
+    Ok(CommandPlan::Key(command, answer))
 }
 
 /// What is written in parts is refused before any of it is written.
@@ -56,7 +56,7 @@ fn check_sizes(call: &mut Call<'_>) -> Result<(), Refused> {
 }
 
 /// `HDEL key field …`
-pub(crate) fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hdel(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len() > 3 {
         return in_parts(call, Gathering::DeleteFields);
     }
@@ -64,53 +64,53 @@ pub(crate) fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `HGET key field`
-pub(crate) fn hget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hget(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::Field)
 }
 
 /// `HMGET key field …`
-pub(crate) fn hmget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hmget(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     in_parts(call, Gathering::GetFields)
 }
 
 /// `HEXISTS key field`
-pub(crate) fn hexists(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hexists(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::FieldExists)
 }
 
 /// `HSTRLEN key field`
-pub(crate) fn hstrlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hstrlen(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::FieldLength)
 }
 
 /// `HGETALL key`
-pub(crate) fn hgetall(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hgetall(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Both, Items::default()))
 }
 
 /// `HKEYS key`
-pub(crate) fn hkeys(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hkeys(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Names, Items::default()))
 }
 
 /// `HVALS key`
-pub(crate) fn hvals(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hvals(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Values, Items::default()))
 }
 
 /// `HLEN key`
-pub(crate) fn hlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hlen(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     all_fields(call, Fields::Counted(0))
 }
 
 /// Reads all fields of the hash at word 1, part by part.
-fn all_fields(call: &mut Call<'_>, fields: Fields) -> Result<Plan, Refused> {
+fn all_fields(call: &mut Call<'_>, fields: Fields) -> Result<CommandPlan, Refused> {
     let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(1), fields);
-    Ok(Plan::Key(command, answer))
+    Ok(CommandPlan::Key(command, answer))
 }
 
 /// `HRANDFIELD key [count [WITHVALUES]]`
-pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let count = match call.args.len() {
         2 => None,
         _ => Some(call.args.integer(2)?),
@@ -126,12 +126,12 @@ pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`
-pub(crate) fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hscan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let page = Page::read(call, 2, false)?;
     let scope = call.scope()?;
     let (hash, known) = (Walked::of(scope.bucket, call.args.at(1)), call.host.hash_cursors());
     let scan = HashScan::new(hash, page.cursor, page.pattern, page.count as usize, known);
     let (command, answer) = AllFields::start(scope, call.args.bytes(1), Fields::Scanned(scan));
     // As with SCAN, a connection matches one page at a time.
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }

@@ -1,9 +1,9 @@
 //! INFO.
 
 use crate::resp::answer::{Answer, Keyspace};
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::statistics;
-use crate::resp::pubsub::channels::Kind;
+use crate::resp::pubsub::channels::SubscriptionKind;
 use crate::resp::statistics::Total;
 use crate::resp::wire::refused::Refused;
 
@@ -20,7 +20,7 @@ pub(crate) fn mode(call: &Call<'_>) -> &'static str {
 }
 
 /// `INFO [section …]`
-pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn info(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let asked: Vec<Vec<u8>> = (1..call.args.len())
         .map(|index| call.args.at(index).to_ascii_lowercase())
         .collect();
@@ -97,11 +97,11 @@ pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 ("total_error_replies", total(Total::Errors)),
                 (
                     "pubsub_channels",
-                    call.session.channels.own_count(Kind::Channel).to_string(),
+                    call.session.channels.own_count(SubscriptionKind::Channel).to_string(),
                 ),
                 (
                     "pubsub_patterns",
-                    call.session.channels.own_count(Kind::Pattern).to_string(),
+                    call.session.channels.own_count(SubscriptionKind::Pattern).to_string(),
                 ),
             ],
         ),
@@ -154,12 +154,12 @@ pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
         let is_named = asked.iter().any(|name| name == b"keyspace");
         let keyspace = keyspace(call, text, is_named);
         if let Some(command) = keyspace.command(call.host.now()) {
-            return Ok(Plan::Barrier(command, Answer::Keyspace(Box::new(keyspace))));
+            return Ok(CommandPlan::Barrier(command, Answer::Keyspace(Box::new(keyspace))));
         }
         text = keyspace.into_text();
     }
     call.reply.verbatim(&text);
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// A bucket that the connection has chosen by name is its database 0.

@@ -1,7 +1,7 @@
 //! COMMAND, which clients send before they start work.
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use torc_redis::{are_movable, key_places};
 
 use crate::resp::matcher::keep_matching;
@@ -17,7 +17,7 @@ const HELP: &[&str] = &[
 ];
 
 /// `COMMAND`, in the forms of [`HELP`].
-pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn command(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_open = access::is_open(call.host);
     let is_offered = |spec: &&CommandSpec| !(is_open && spec.has(SECURED));
     let all = || COMMANDS.iter().filter(is_offered);
@@ -26,7 +26,7 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
         for spec in all() {
             row(spec, &mut call.reply);
         }
-        return Ok(Plan::Replied);
+        return Ok(CommandPlan::Replied);
     }
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let named: Vec<_> = (2..call.args.len())
@@ -70,7 +70,7 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
         b"count" | b"help" | b"getkeys" => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn list(call: &mut Call<'_>, mut specs: Vec<&CommandSpec>) -> Result<(), Refused> {
@@ -137,12 +137,12 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     if !spec.takes(args.len()) {
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }
-    let places = key_places(spec.name, spec.keys, &Vec::from_iter(args.words()))
+    let indexes = key_places(spec.name, spec.keys, &Vec::from_iter(args.words()))
         .ok_or(Refused::of("ERR Invalid arguments specified for command"))?;
-    if places.is_empty() && !are_movable(spec.name) {
+    if indexes.is_empty() && !are_movable(spec.name) {
         return Err(Refused::of("ERR The command has no key arguments"));
     }
-    call.reply.array(places.len());
-    places.into_iter().for_each(|place| call.reply.bulk(args.at(place)));
+    call.reply.array(indexes.len());
+    indexes.into_iter().for_each(|index| call.reply.bulk(args.at(index)));
     Ok(())
 }

@@ -3,12 +3,12 @@
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 
 use crate::resp::answer::{AllFields, Answer, Fields, Gathering, TtlForm};
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::expiry::{self, AT_MS, AT_SECONDS, IN_MS, IN_SECONDS, TimeForm};
 use crate::resp::wire::refused::Refused;
 
 /// `DEL key …`, `UNLINK key …`
-pub(crate) fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn del(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len() == 2 {
         if call.scope()?.keeps_siblings {
             return call.get(Answer::DeleteFound);
@@ -16,25 +16,25 @@ pub(crate) fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
         return call.update(Update::Del, Answer::Integer);
     }
     let (command, answer) = call.gather(Gathering::Delete)?;
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `EXISTS key …`, `TOUCH key …`
-pub(crate) fn exists(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn exists(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len() == 2 {
-        return look(call, Answer::Exists);
+        return read_head(call, Answer::Exists);
     }
     let (command, answer) = call.gather(Gathering::Exists)?;
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `TYPE key`
-pub(crate) fn kind(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    look(call, Answer::Kind)
+pub(crate) fn kind(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
+    read_head(call, Answer::Kind)
 }
 
 /// Looks at the key at word 1 as its bucket keeps it.
-fn look(call: &mut Call<'_>, answer: Answer) -> Result<Plan, Refused> {
+fn read_head(call: &mut Call<'_>, answer: Answer) -> Result<CommandPlan, Refused> {
     if call.scope()?.keeps_siblings {
         return call.get(|_| answer);
     }
@@ -42,7 +42,7 @@ fn look(call: &mut Call<'_>, answer: Answer) -> Result<Plan, Refused> {
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`. It reads all fields.
-pub(crate) fn memory(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn memory(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match call.args.len() {
         _ if !call.args.is(1, "usage") => return Err(call.unknown_subcommand()),
         2 => return Err(call.subcommand_arity()),
@@ -51,11 +51,11 @@ pub(crate) fn memory(call: &mut Call<'_>) -> Result<Plan, Refused> {
         _ => return Err(Refused::SYNTAX),
     }
     let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(2), Fields::Measured(0));
-    Ok(Plan::Key(command, answer))
+    Ok(CommandPlan::Key(command, answer))
 }
 
 /// `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`
-pub(crate) fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn object(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let answer = match call.args.at(1).to_ascii_lowercase().as_slice() {
         b"help" if call.args.len() == 2 => {
             let lines = [
@@ -68,7 +68,7 @@ pub(crate) fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
             for line in lines {
                 call.reply.simple(line);
             }
-            return Ok(Plan::Replied);
+            return Ok(CommandPlan::Replied);
         }
         b"encoding" | b"refcount" | b"idletime" | b"freq" if call.args.len() != 3 => {
             return Err(call.subcommand_arity());
@@ -76,7 +76,7 @@ pub(crate) fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
         b"encoding" => {
             let want = Want::AllFields(Position::default());
             let command = call.scope()?.view(call.args.bytes(2), want);
-            return Ok(Plan::Key(command, Answer::Encoding));
+            return Ok(CommandPlan::Key(command, Answer::Encoding));
         }
         b"refcount" => Answer::IfThere(1),
         b"idletime" => Answer::IfThere(0),
@@ -88,26 +88,26 @@ pub(crate) fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
         _ => return Err(call.unknown_subcommand()),
     };
     let command = call.scope()?.view(call.args.bytes(2), Want::Head);
-    Ok(Plan::Key(command, answer))
+    Ok(CommandPlan::Key(command, answer))
 }
 
 /// `EXPIRE key seconds [NX | XX | GT | LT]`
-pub(crate) fn expire(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expire(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     expire_at(call, IN_SECONDS)
 }
 
 /// `PEXPIRE key milliseconds [NX | XX | GT | LT]`
-pub(crate) fn pexpire(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpire(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     expire_at(call, IN_MS)
 }
 
 /// `EXPIREAT key seconds [NX | XX | GT | LT]`
-pub(crate) fn expireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expireat(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     expire_at(call, AT_SECONDS)
 }
 
 /// `PEXPIREAT key milliseconds [NX | XX | GT | LT]`
-pub(crate) fn pexpireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpireat(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     expire_at(call, AT_MS)
 }
 
@@ -148,7 +148,7 @@ impl ExpireOptions {
     }
 }
 
-fn expire_at(call: &mut Call<'_>, form: TimeForm) -> Result<Plan, Refused> {
+fn expire_at(call: &mut Call<'_>, form: TimeForm) -> Result<CommandPlan, Refused> {
     let options = ExpireOptions::read(call)?;
     let at = expiry::moment(call, 2, form)?;
     let condition = match options {
@@ -168,30 +168,30 @@ fn expire_at(call: &mut Call<'_>, form: TimeForm) -> Result<Plan, Refused> {
 }
 
 /// `PERSIST key`
-pub(crate) fn persist(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn persist(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.update(Update::Persist, Answer::Integer)
 }
 
 /// `TTL key`
-pub(crate) fn ttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn ttl(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     shown_as(call, false, false)
 }
 
 /// `PTTL key`
-pub(crate) fn pttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pttl(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     shown_as(call, true, false)
 }
 
 /// `EXPIRETIME key`
-pub(crate) fn expiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expiretime(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     shown_as(call, false, true)
 }
 
 /// `PEXPIRETIME key`
-pub(crate) fn pexpiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpiretime(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     shown_as(call, true, true)
 }
 
-fn shown_as(call: &mut Call<'_>, in_ms: bool, is_absolute: bool) -> Result<Plan, Refused> {
+fn shown_as(call: &mut Call<'_>, in_ms: bool, is_absolute: bool) -> Result<CommandPlan, Refused> {
     call.view(Want::Head, Answer::Ttl(TtlForm { in_ms, is_absolute }))
 }

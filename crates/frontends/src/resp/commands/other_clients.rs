@@ -10,7 +10,7 @@ use torc_core::base::features;
 use torc_redis::CLIENTS_CHANNEL;
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::client::own_line;
 use crate::resp::mailbox::ClientOrder;
 use crate::resp::pubsub::channels::VISIT_STEPS;
@@ -30,11 +30,11 @@ fn clients(call: &mut Call<'_>, need: Need<'_>) -> Vec<Listed> {
     if !all.iter().any(|client| client.0 == own) {
         all.push((own, call.session.address.clone(), String::new()));
     }
-    let (roster, host) = (&call.session.channels.roster, &*call.host);
-    all.extend(roster.clients());
+    let (registry, host) = (&call.session.channels.roster, &*call.host);
+    all.extend(registry.clients());
     call.session.steps += all.len() * VISIT_STEPS;
     all.sort_unstable();
-    let (has_all, users, subscribers) = (access::has(host, need), roster.users(), roster.subscriber_ids());
+    let (has_all, users, subscribers) = (access::has(host, need), registry.users(), registry.subscriber_ids());
     let listed = |(id, address, name)| {
         let user = host.user_of(id).or_else(|| users.get(&id).cloned());
         let is_shown = id == own || has_all || user.as_ref() == Some(&host.identity().user);
@@ -92,7 +92,7 @@ pub(super) fn list(call: &mut Call<'_>) -> Result<String, Refused> {
 }
 
 /// `CLIENT KILL address`, `CLIENT KILL [ID id] [ADDR address] [TYPE type] [USER user] [SKIPME yes|no]`
-pub(super) fn kill(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(super) fn kill(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (args, own, mut clients) = (call.args, call.session.id, clients(call, Need::Admin));
     let (is_by_address, mut skips_own) = (args.len() == 3, args.len() > 3);
     if is_by_address {
@@ -133,7 +133,11 @@ pub(super) fn kill(call: &mut Call<'_>) -> Result<Plan, Refused> {
     } else {
         call.reply.integer(count as i64)
     }
-    Ok(if ends_own { Plan::RepliedLast } else { Plan::Replied })
+    Ok(if ends_own {
+        CommandPlan::RepliedLast
+    } else {
+        CommandPlan::Replied
+    })
 }
 
 /// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`. A client of another node counts as unblocked whether or not it was blocked.

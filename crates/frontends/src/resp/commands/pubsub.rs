@@ -7,14 +7,14 @@ use torc_core::access::Need;
 use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::matcher::keep_matching;
-use crate::resp::pubsub::channels::{Kind, NAME_BYTES_MAX, VISIT_STEPS};
+use crate::resp::pubsub::channels::{NAME_BYTES_MAX, SubscriptionKind, VISIT_STEPS};
 use crate::resp::pubsub::subscriber::Subscriber;
 use crate::resp::wire::refused::Refused;
 
 /// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
-pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.args.words().try_for_each(check_name)?;
     with_subscriber(call, |call, subscriber, kind| {
         let mut added = Vec::new();
@@ -28,12 +28,12 @@ pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
             }
             confirm(call, subscriber, kind, Some(name));
         }
-        Ok(Plan::Replied)
+        Ok(CommandPlan::Replied)
     })
 }
 
 /// `UNSUBSCRIBE [channel …]`, `PUNSUBSCRIBE [pattern …]`, `SUNSUBSCRIBE [channel …]`
-pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     with_subscriber(call, |call, subscriber, kind| {
         let mut names = call.words_from(1);
         if names.is_empty() {
@@ -48,16 +48,19 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
             subscriber.write_messages(&mut call.reply, usize::MAX);
             confirm(call, subscriber, kind, Some(name));
         }
-        Ok(Plan::Replied)
+        Ok(CommandPlan::Replied)
     })
 }
 
 /// The session has a subscriber only while it has subscriptions.
-fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &mut Subscriber, Kind) -> T) -> T {
+fn with_subscriber<T>(
+    call: &mut Call<'_>,
+    change: impl FnOnce(&mut Call<'_>, &mut Subscriber, SubscriptionKind) -> T,
+) -> T {
     let kind = match call.spec.name {
-        "psubscribe" | "punsubscribe" => Kind::Pattern,
-        "ssubscribe" | "sunsubscribe" => Kind::Shard,
-        _ => Kind::Channel,
+        "psubscribe" | "punsubscribe" => SubscriptionKind::Pattern,
+        "ssubscribe" | "sunsubscribe" => SubscriptionKind::Shard,
+        _ => SubscriptionKind::Channel,
     };
     let rights = call.host.identity().rights.clone();
     let mut subscriber = match call.session.subscriber.take() {
@@ -72,10 +75,12 @@ fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &m
     result
 }
 
-fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: Kind, name: Option<&[u8]>) {
+fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: SubscriptionKind, name: Option<&[u8]>) {
     let count = match kind {
-        Kind::Channel | Kind::Pattern => subscriber.names(Kind::Channel).len() + subscriber.names(Kind::Pattern).len(),
-        Kind::Shard => subscriber.names(Kind::Shard).len(),
+        SubscriptionKind::Channel | SubscriptionKind::Pattern => {
+            subscriber.names(SubscriptionKind::Channel).len() + subscriber.names(SubscriptionKind::Pattern).len()
+        }
+        SubscriptionKind::Shard => subscriber.names(SubscriptionKind::Shard).len(),
     };
     call.reply.push(3);
     call.reply.bulk(call.spec.name.as_bytes());
@@ -94,15 +99,15 @@ fn check_name(name: &[u8]) -> Result<(), Refused> {
 }
 
 /// `PUBLISH channel message`, `SPUBLISH channel message`
-pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn publish(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let name = call.args.at(1);
     check_name(name)?;
     if let Some(refusal) = refusal_of_channel(name) {
         return Err(Refused::of(refusal));
     }
     let (kind, prefix) = match call.spec.name {
-        "spublish" => (Kind::Shard, SHARD_CHANNEL_PREFIX),
-        _ => (Kind::Channel, &b""[..]),
+        "spublish" => (SubscriptionKind::Shard, SHARD_CHANNEL_PREFIX),
+        _ => (SubscriptionKind::Channel, &b""[..]),
     };
     let channel = Bytes::from([prefix, name].concat());
     if !call.host.publish(&channel, call.args.at(2)) {
@@ -113,23 +118,23 @@ pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let delivered = call.session.channels.deliver(&channel, call.args.at(2));
     call.session.steps += call.session.channels.delivery_steps(delivered.visited);
     call.session.lead_bytes += delivered.lead_bytes;
-    let roster = &call.session.channels.roster;
-    let mut elsewhere = roster.subscribers(kind, name);
-    if kind == Kind::Channel {
-        elsewhere += roster.matching(name, &mut call.session.steps);
+    let registry = &call.session.channels.roster;
+    let mut elsewhere = registry.subscribers(kind, name);
+    if kind == SubscriptionKind::Channel {
+        elsewhere += registry.matching(name, &mut call.session.steps);
     }
     call.reply.integer((delivered.subscribers + elsewhere) as i64);
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`. What is
 /// not granted has no subscribers.
-pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let kind = if subcommand.starts_with(b"shard") {
-        Kind::Shard
+        SubscriptionKind::Shard
     } else {
-        Kind::Channel
+        SubscriptionKind::Channel
     };
     let (channels, host) = (&call.session.channels, &*call.host);
     match (subcommand.as_slice(), call.args.len()) {
@@ -156,7 +161,7 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
             }
         }
         (b"numpat", 2) => {
-            let patterns = channels.names(Kind::Pattern);
+            let patterns = channels.names(SubscriptionKind::Pattern);
             call.session.steps += patterns.len() * VISIT_STEPS;
             let granted = patterns
                 .iter()
@@ -172,5 +177,5 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
         (b"channels" | b"shardchannels" | b"numpat" | b"help", _) => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

@@ -7,7 +7,7 @@ use torc_core::model::keyspace::KeyKind;
 use torc_redis::number;
 
 use crate::resp::answer::{Answer, Count, Items, Keys, Scan, Walk};
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::wire::refused::Refused;
 
 /// Keys of a page that names no COUNT, as in Redis.
@@ -66,13 +66,13 @@ impl Page {
     }
 }
 
-fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<Plan, Refused> {
+fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<CommandPlan, Refused> {
     let (command, answer) = Walk::start(call.scope()?, start, keys);
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
-pub(crate) fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn scan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let page = Page::read(call, 1, true)?;
     let start = Scan::start_of(page.cursor);
     let scan = Scan {
@@ -84,26 +84,26 @@ pub(crate) fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `KEYS pattern`
-pub(crate) fn keys(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn keys(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let pattern = call.args.bytes(1);
     walk(call, KeysStart::Beginning, Keys::Matching(pattern, Items::default()))
 }
 
 /// `RANDOMKEY`
-pub(crate) fn randomkey(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn randomkey(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let start = KeysStart::AboveHash(call.host.random());
     let is_from_beginning = false;
     walk(call, start, Keys::Any { is_from_beginning })
 }
 
 /// `DBSIZE`
-pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (command, answer) = Count::start(call.scope()?);
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`
-pub(crate) fn flush(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn flush(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match call.args.len() {
         1 => {}
         2 if call.args.is(1, "async") || call.args.is(1, "sync") => {}
@@ -113,5 +113,5 @@ pub(crate) fn flush(call: &mut Call<'_>) -> Result<Plan, Refused> {
         bucket: call.bucket()?.id,
         options: call.session.options,
     };
-    Ok(Plan::Barrier(Command::Clear(command), Answer::Ok))
+    Ok(CommandPlan::Barrier(Command::Clear(command), Answer::Ok))
 }

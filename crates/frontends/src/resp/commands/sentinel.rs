@@ -1,6 +1,6 @@
 //! Sentinel emulation: every node also answers as a Sentinel, so that a client finds another node when its own is gone.
 
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::host::discovery::{Discovery, RedisNode};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
@@ -13,7 +13,7 @@ const HELP: &[&str] = &[
 ];
 
 /// `SENTINEL GET-MASTER-ADDR-BY-NAME|MASTER|REPLICAS|SLAVES|SENTINELS|CKQUORUM name`, `SENTINEL MASTERS|MYID`
-pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let discovery = call.host.discovery();
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let words = match subcommand.as_slice() {
@@ -67,7 +67,7 @@ pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<Plan, Refused> {
             }
         }
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// While there is no primary, this node is reported in its place, as down.
@@ -121,19 +121,19 @@ fn write_node(name: &str, node: &RedisNode, flags: &str, more: &[(&str, &str)], 
 
 /// `ROLE`: every node takes writes. So a client believes the Sentinel that has sent it here, even if this node names
 /// another primary.
-pub(crate) fn role(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn role(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.reply.array(3);
     call.reply.bulk(b"master");
     call.reply.integer(0);
     call.reply.array(0);
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `TORC.READY`: the health check of a load balancer.
-pub(crate) fn ready(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn ready(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if let Some(why) = call.host.discovery().waits_for() {
         return Err(Refused::of(format!("NOTREADY {why}")));
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

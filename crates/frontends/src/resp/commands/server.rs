@@ -3,11 +3,11 @@
 use torc_core::model::bucket::{Durability, StorageClass};
 
 use crate::resp::answer::Answer;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::wire::refused::Refused;
 
 /// `PING [message]`
-pub(crate) fn ping(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn ping(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match call.args.len() {
         1 | 2 if call.session.only_listens() => {
             call.reply.array(2);
@@ -18,33 +18,33 @@ pub(crate) fn ping(call: &mut Call<'_>) -> Result<Plan, Refused> {
         2 => call.reply.bulk(call.args.at(1)),
         _ => return Err(Refused::arity(call.spec.name)),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `ECHO message`
-pub(crate) fn echo(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn echo(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.reply.bulk(call.args.at(1));
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `QUIT`
-pub(crate) fn quit(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn quit(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.reply.ok();
-    Ok(Plan::RepliedLast)
+    Ok(CommandPlan::RepliedLast)
 }
 
 /// `TIME`
-pub(crate) fn time(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn time(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let ms = call.host.now().0;
     call.reply.array(2);
     call.reply.bulk((ms / 1_000).to_string().as_bytes());
     call.reply.bulk((ms % 1_000 * 1_000).to_string().as_bytes());
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `WAIT numreplicas timeout`: every write before it has been acknowledged by its quorum, or failed; the answer is how
 /// many nodes beside one hold the last that was acknowledged. `WAITAOF` answers 1 before that.
-pub(crate) fn wait(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn wait(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_of_disks = call.spec.name == "waitaof";
     call.args.integer(1)?;
     let timeout = call.args.integer(call.args.len() - 1);
@@ -60,21 +60,21 @@ pub(crate) fn wait(call: &mut Call<'_>) -> Result<Plan, Refused> {
             ));
         }
     }
-    Ok(Plan::Pause(Answer::Holders { is_of_disks }))
+    Ok(CommandPlan::Pause(Answer::Holders { is_of_disks }))
 }
 
 /// `DEBUG …`
-pub(crate) fn debug(_: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn debug(_: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     Err(Refused::of(
         "ERR DEBUG is not in Torc; see torc inspect and GET /v1/status",
     ))
 }
 
 /// `FUNCTION FLUSH [ASYNC | SYNC]` in an available bucket, which has no functions.
-pub(crate) fn function(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn function(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if !call.args.is(1, "flush") {
         return Err(call.needs_agreement(call.spec.name));
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

@@ -6,8 +6,8 @@ use torc_core::access::Need;
 use torc_redis::Reply;
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::statistics::{SlowCommand, Statistics};
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::statistics::{SlowCommand, Spike, Statistics};
 use crate::resp::table::{self, COMMANDS, CommandSpec};
 use crate::resp::wire::refused::Refused;
 
@@ -15,7 +15,7 @@ use crate::resp::wire::refused::Refused;
 const EVENT: &str = "command";
 
 /// `SLOWLOG GET [count] | LEN | RESET`
-pub(crate) fn slowlog(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn slowlog(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let shared = call.session.shared.clone();
     let log = &shared.statistics.slow_log;
     match (call.args.at(1).to_ascii_lowercase().as_slice(), call.args.len()) {
@@ -56,25 +56,25 @@ pub(crate) fn slowlog(call: &mut Call<'_>) -> Result<Plan, Refused> {
         (b"len" | b"reset" | b"get" | b"help", _) => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `LATENCY LATEST | HISTORY event | RESET [event …] | HISTOGRAM [command …] | DOCTOR`
-pub(crate) fn latency(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn latency(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let shared = call.session.shared.clone();
     let (statistics, args) = (&shared.statistics, call.args);
     let kept = || statistics.slow_log.kept();
     let reply = match (args.at(1).to_ascii_lowercase().as_slice(), args.len()) {
         (b"latest", 2) => {
             let kept = kept();
-            let row = |&(second, ms): &(u64, u64)| {
-                let numbers = [second, ms, kept.spike_ms_max].map(Reply::unsigned);
+            let row = |spike: &Spike| {
+                let numbers = [spike.at_seconds, spike.time_ms, kept.spike_ms_max].map(Reply::unsigned);
                 Reply::Array([Reply::bulk(EVENT)].into_iter().chain(numbers).collect())
             };
             Reply::Array(kept.spikes.back().map(row).into_iter().collect())
         }
         (b"history", 3) => {
-            let row = |&(second, ms): &(u64, u64)| Reply::Array([second, ms].map(Reply::unsigned).into());
+            let row = |spike: &Spike| Reply::Array([spike.at_seconds, spike.time_ms].map(Reply::unsigned).into());
             Reply::Array(kept().spikes.iter().filter(|_| args.is(2, EVENT)).map(row).collect())
         }
         (b"reset", words) => {
@@ -124,15 +124,15 @@ pub(crate) fn latency(call: &mut Call<'_>) -> Result<Plan, Refused> {
         _ => return Err(call.unknown_subcommand()),
     };
     call.reply.reply(&reply);
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn histogram(statistics: &Statistics, spec: &CommandSpec) -> Reply {
     let buckets = statistics.of(spec).cumulative();
-    let calls = Reply::unsigned(buckets.last().map_or(0, |last| last.1));
+    let calls = Reply::unsigned(buckets.last().map_or(0, |last| last.calls));
     let pairs = buckets
         .into_iter()
-        .map(|(bound, calls)| (Reply::unsigned(bound), Reply::unsigned(calls)));
+        .map(|step| (Reply::unsigned(step.bound_us), Reply::unsigned(step.calls)));
     Reply::fields([("calls", calls), ("histogram_usec", Reply::Map(pairs.collect()))])
 }
 
@@ -175,12 +175,12 @@ pub(super) fn of_errors(statistics: &Statistics) -> Vec<String> {
 pub(super) fn of_latencies(statistics: &Statistics) -> Vec<String> {
     let line = |spec: &CommandSpec| {
         let buckets = statistics.of(spec).cumulative();
-        let calls = buckets.last().map_or(0, |last| last.1);
+        let calls = buckets.last().map_or(0, |last| last.calls);
         let bound = |per_mille: u64| {
             buckets
                 .iter()
-                .find(|bucket| bucket.1 * 1_000 >= calls * per_mille)
-                .map_or(0, |bucket| bucket.0)
+                .find(|bucket| bucket.calls * 1_000 >= calls * per_mille)
+                .map_or(0, |bucket| bucket.bound_us)
         };
         format!(
             "latency_percentiles_usec_{}:p50={},p99={},p99.9={}",

@@ -4,7 +4,7 @@ use torc_core::model::command::Ttl;
 use torc_core::model::keyspace::{ExpiryChange, Update};
 
 use crate::resp::answer::{Answer, Gathering, StringPart};
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::expiry::{self, IN_MS, IN_SECONDS, TimeForm};
 use crate::resp::wire::refused::Refused;
 
@@ -12,17 +12,17 @@ use crate::resp::wire::refused::Refused;
 const STRING_BYTES_MAX: i64 = 512 << 20;
 
 /// `GET key`
-pub(crate) fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn get(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.string(StringPart::Whole)
 }
 
 /// `STRLEN key`
-pub(crate) fn strlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn strlen(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.string(StringPart::Length)
 }
 
 /// `GETRANGE key start end`, `SUBSTR`
-pub(crate) fn getrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getrange(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let part = StringPart::Range(call.args.integer(2)?, call.args.integer(3)?);
     call.string(part)
 }
@@ -74,7 +74,7 @@ impl SetOptions {
 }
 
 /// `SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`
-pub(crate) fn set(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn set(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len() == 3 {
         return set_until(call, 2, Ttl::BucketDefault);
     }
@@ -103,25 +103,25 @@ pub(crate) fn set(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.update(update, answer)
 }
 
-fn set_until(call: &mut Call<'_>, value: usize, ttl: Ttl) -> Result<Plan, Refused> {
+fn set_until(call: &mut Call<'_>, value: usize, ttl: Ttl) -> Result<CommandPlan, Refused> {
     let (key, data) = (call.args.bytes(1), call.args.bytes(value));
-    Ok(Plan::Key(call.scope()?.set(key, data, ttl), Answer::Ok))
+    Ok(CommandPlan::Key(call.scope()?.set(key, data, ttl), Answer::Ok))
 }
 
 /// `SETEX key seconds value`
-pub(crate) fn setex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn setex(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let at = expiry::later(call, 2, IN_SECONDS)?;
     set_until(call, 3, Ttl::At(at))
 }
 
 /// `PSETEX key milliseconds value`
-pub(crate) fn psetex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn psetex(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let at = expiry::later(call, 2, IN_MS)?;
     set_until(call, 3, Ttl::At(at))
 }
 
 /// `GETSET key value`
-pub(crate) fn getset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let update = Update::Set {
         value: call.args.bytes(2),
         expiry: call.default_expiry()?,
@@ -131,12 +131,12 @@ pub(crate) fn getset(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `GETDEL key`
-pub(crate) fn getdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getdel(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.update(Update::GetDel, Answer::Value)
 }
 
 /// `GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]`
-pub(crate) fn getex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getex(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let change = match call.args.len() {
         2 => return get(call),
         3 if call.args.is(2, "persist") => ExpiryChange::Clear,
@@ -150,12 +150,12 @@ pub(crate) fn getex(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `APPEND key value`
-pub(crate) fn append(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn append(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.update(Update::Append(call.args.bytes(2)), Answer::Integer)
 }
 
 /// `SETRANGE key offset value`
-pub(crate) fn setrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn setrange(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let offset = call.args.integer(2)?;
     let data = call.args.bytes(3);
     if offset < 0 {
@@ -175,13 +175,13 @@ pub(crate) fn setrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `MGET key …`
-pub(crate) fn mget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn mget(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (command, answer) = call.gather(Gathering::Get)?;
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }
 
 /// `MSET key value …`
-pub(crate) fn mset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn mset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len().is_multiple_of(2) {
         return Err(Refused::arity(call.spec.name));
     }
@@ -189,5 +189,5 @@ pub(crate) fn mset(call: &mut Call<'_>) -> Result<Plan, Refused> {
         return set_until(call, 2, Ttl::BucketDefault);
     }
     let (command, answer) = call.gather(Gathering::Set)?;
-    Ok(Plan::Barrier(command, answer))
+    Ok(CommandPlan::Barrier(command, answer))
 }

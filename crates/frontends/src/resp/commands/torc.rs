@@ -5,18 +5,18 @@ use torc_core::model::command::{Command, Put, PutAction, PutContext, Ttl};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::resp::answer::Answer;
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::session::choice::Choice;
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::wire::refused::Refused;
 
 /// `TORC.GET key` → context, value, …
-pub(crate) fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn get(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let seal = Box::new(call.seal()?);
     call.get(|_| Answer::Siblings(seal))
 }
 
 /// `TORC.PUT key context value` → context. An empty context replaces nothing.
-pub(crate) fn put(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn put(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let seal = Box::new(call.seal()?);
     let context = match call.args.at(2) {
         b"" => PutContext::Blind,
@@ -34,16 +34,16 @@ pub(crate) fn put(call: &mut Call<'_>) -> Result<Plan, Refused> {
         request: None,
         options: call.session.options,
     };
-    Ok(Plan::Key(Command::Put(command), Answer::Context(seal)))
+    Ok(CommandPlan::Key(Command::Put(command), Answer::Context(seal)))
 }
 
 /// `TORC.QUORUM r w`: `default` is what the bucket says.
-pub(crate) fn quorum(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn quorum(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (read, write) = (size(call, 1)?, size(call, 2)?);
     call.session.options.read = read;
     call.session.options.write = write;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn size(call: &Call<'_>, index: usize) -> Result<Option<QuorumSize>, Refused> {
@@ -59,8 +59,9 @@ fn size(call: &Call<'_>, index: usize) -> Result<Option<QuorumSize>, Refused> {
 }
 
 /// `TORC.USE bucket`
-pub(crate) fn use_bucket(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    call.session.choose(Choice::named(call.args), call.host.catalog())?;
+pub(crate) fn use_bucket(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
+    call.session
+        .choose(BucketChoice::named(call.args), call.host.catalog())?;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

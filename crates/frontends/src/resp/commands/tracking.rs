@@ -8,7 +8,7 @@ use torc_core::base::features;
 use torc_redis::Reply;
 
 use crate::resp::answer::Answer;
-use crate::resp::commands::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::tracking::{Tracking, TrackingOptions};
 use crate::resp::wire::refused::Refused;
 
@@ -17,12 +17,12 @@ const PREFIX_BYTES_MAX: usize = 16 << 10;
 const PREFIX_BYTES: usize = 16;
 
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix]… [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
-pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let mut options = options(call)?;
     if call.args.is(2, "off") {
         call.session.tracking = None;
         call.reply.ok();
-        return Ok(Plan::Replied);
+        return Ok(CommandPlan::Replied);
     } else if !call.args.is(2, "on") {
         return Err(Refused::SYNTAX);
     }
@@ -78,10 +78,10 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if let Some(bucket) = bucket
         && let Some(first) = tracking.follow(bucket)
     {
-        return Ok(Plan::Barrier(first, Answer::Following { bucket, says_ok: true }));
+        return Ok(CommandPlan::Barrier(first, Answer::Following { bucket, says_ok: true }));
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn options(call: &Call<'_>) -> Result<TrackingOptions, Refused> {

@@ -11,11 +11,11 @@ use torc_core::model::bucket::Mode;
 use torc_redis::{Job, JobBuilder, RedisJob};
 
 use crate::resp::access;
-use crate::resp::commands::call::{Call, Plan};
-use crate::resp::consistent::job::{Purpose, Run};
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
 use crate::resp::session::Session;
-use crate::resp::session::choice::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::session::transaction::{Checked, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
@@ -27,7 +27,7 @@ use crate::resp::wire::refused::Refused;
 const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
-pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn multi(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
@@ -41,14 +41,14 @@ pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
     });
     call.session.reads_stale = false;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// The bucket that a command chooses.
-fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<Choice> {
+fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<BucketChoice> {
     match spec.name {
-        "select" => Choice::database(args).ok(),
-        "torc.use" => Some(Choice::named(args)),
+        "select" => BucketChoice::database(args).ok(),
+        "torc.use" => Some(BucketChoice::named(args)),
         _ => None,
     }
 }
@@ -60,7 +60,7 @@ fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<Choice> {
 pub(crate) fn check(
     spec: &CommandSpec,
     args: Args<'_>,
-    moved_to: Option<&Choice>,
+    moved_to: Option<&BucketChoice>,
     session: &Session,
     host: &dyn Host,
 ) -> Result<Permit, Denied> {
@@ -136,7 +136,7 @@ pub(crate) fn queue(
 }
 
 /// `EXEC`
-pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let Some(transaction) = call.session.transaction.take() else {
         return Err(Refused::of("ERR EXEC without MULTI"));
     };
@@ -161,10 +161,10 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match (watches.into_keys(), bucket) {
         (None, _) => {
             call.reply.nil_array();
-            Ok(Plan::Replied)
+            Ok(CommandPlan::Replied)
         }
         (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction.commands),
-        (Some(_), None) => Ok(Plan::Transaction(transaction)),
+        (Some(_), None) => Ok(CommandPlan::Transaction(transaction)),
     }
 }
 
@@ -177,7 +177,7 @@ fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> 
         if let Err(denied) = check(spec, args, moved_to.as_ref(), call.session, call.host) {
             return Err(aborted(&access::refusal(spec, &denied, call.host)));
         }
-        let is_followed = |choice: &Choice| !is_job && choice.check(call.host.catalog()).is_ok();
+        let is_followed = |choice: &BucketChoice| !is_job && choice.check(call.host.catalog()).is_ok();
         moved_to = choice_of(spec, args).filter(is_followed).or(moved_to);
     }
     Ok(())
@@ -192,7 +192,7 @@ fn as_job(
     bucket: BucketId,
     watched: &[(Bytes, u64)],
     commands: LinkedList<OwnedArgs>,
-) -> Result<Plan, Refused> {
+) -> Result<CommandPlan, Refused> {
     let (catalog, limits) = (Arc::clone(call.host.catalog()), call.host.job_limits());
     let name = call.session.bucket_name(&catalog);
     let mut builder = JobBuilder::transaction(watched);
@@ -218,18 +218,18 @@ fn as_job(
     }
     let reply_bytes_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
     let purpose = if own.iter().any(Option::is_some) {
-        Purpose::Mixed(own)
+        JobPurpose::Mixed(own)
     } else {
-        Purpose::Pipeline(1)
+        JobPurpose::Pipeline(1)
     };
-    Ok(Plan::Job(Run {
+    Ok(CommandPlan::Job(JobRun {
         reply_bytes_min,
-        ..Run::new(bucket, builder.finish(), purpose)
+        ..JobRun::new(bucket, builder.finish(), purpose)
     }))
 }
 
 /// `DISCARD`
-pub(crate) fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn discard(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.take().is_none() {
         return Err(Refused::of("ERR DISCARD without MULTI"));
     }
@@ -237,7 +237,7 @@ pub(crate) fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `WATCH key …`
-pub(crate) fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR WATCH inside MULTI is not allowed"));
     }
@@ -255,16 +255,16 @@ pub(crate) fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.reads_stale = false;
     let mut words: Vec<&[u8]> = call.args.words().collect();
     words[0] = b"torc.watch";
-    Ok(Plan::Job(Run::new(
+    Ok(CommandPlan::Job(JobRun::new(
         bucket,
         Job::of(&words),
-        Purpose::Watch(call.args.to_owned()),
+        JobPurpose::Watch(call.args.to_owned()),
     )))
 }
 
 /// `UNWATCH`
-pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.watches = Watches::default();
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

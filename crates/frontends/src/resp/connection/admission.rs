@@ -15,9 +15,9 @@ use crate::resp::wire::refused::Refused;
 /// The most arguments of a command that the connection answers itself, which it does without a pause.
 const OWN_WORDS_MAX: usize = 1 << 14;
 /// What a client may send before it has authenticated.
-const STRANGER_BYTES_MAX: usize = 16 << 10;
+const UNAUTHENTICATED_BYTES_MAX: usize = 16 << 10;
 /// Each of its commands counts at least this much, so that the errors that it leaves unread are bounded too.
-const STRANGER_COMMAND_BYTES_MIN: usize = 64;
+const UNAUTHENTICATED_COMMAND_BYTES_MIN: usize = 64;
 
 impl Connection {
     /// The row and the permit of a command that came in so many bytes.
@@ -30,7 +30,7 @@ impl Connection {
     ) -> Result<(&'static CommandSpec, Permit), Refused> {
         let rights = &host.identity().rights;
         if matches!(rights, Rights::Stranger) {
-            return self.admit_stranger(args, bytes, host);
+            return self.admit_unauthenticated(args, bytes, host);
         }
         let is_open = matches!(rights, Rights::Open);
         let spec = self.look_up(args, is_open)?;
@@ -55,23 +55,20 @@ impl Connection {
     }
 
     #[cold]
-    fn admit_stranger(
+    fn admit_unauthenticated(
         &mut self,
         args: Args<'_>,
         bytes: usize,
         host: &mut dyn Host,
     ) -> Result<(&'static CommandSpec, Permit), Refused> {
-        self.session.stranger_bytes += bytes.max(STRANGER_COMMAND_BYTES_MIN);
-        if self.session.stranger_bytes > STRANGER_BYTES_MAX {
+        self.session.unauthenticated_bytes += bytes.max(UNAUTHENTICATED_COMMAND_BYTES_MIN);
+        if self.session.unauthenticated_bytes > UNAUTHENTICATED_BYTES_MAX {
             self.is_closing = true;
             return Err(Refused::of(too_much()));
         }
         let found = table::find(args.at(0));
-        let is_for_strangers = found.is_some_and(|spec| spec.needs == Needs::Nothing);
-        match allows(
-            &Rights::Stranger,
-            if is_for_strangers { Need::Nothing } else { Need::Key },
-        ) {
+        let needs_no_key = found.is_some_and(|spec| spec.needs == Needs::Nothing);
+        match allows(&Rights::Stranger, if needs_no_key { Need::Nothing } else { Need::Key }) {
             Ok(permit) => Ok((self.look_up(args, false)?, permit)),
             Err(denied) => {
                 // An unknown name may be a key in the wrong place.
@@ -84,13 +81,13 @@ impl Connection {
     /// Counts input that held no command, if it was a stranger's.
     pub(super) fn count_skipped(&mut self, bytes: usize, host: &dyn Host) {
         if host.identity().rights == Rights::Stranger {
-            self.session.stranger_bytes += bytes;
+            self.session.unauthenticated_bytes += bytes;
         }
     }
 
     /// Closes a stranger's connection if it has no room for a partial command of so many bytes. True if it did.
-    pub(super) fn turn_away_stranger(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
-        let is_over = self.session.stranger_bytes.saturating_add(bytes) > STRANGER_BYTES_MAX
+    pub(super) fn close_if_unauthenticated_beyond_limit(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
+        let is_over = self.session.unauthenticated_bytes.saturating_add(bytes) > UNAUTHENTICATED_BYTES_MAX
             && host.identity().rights == Rights::Stranger;
         if is_over {
             host.on_denied("unknown", &Denied::Unauthenticated);
@@ -125,7 +122,7 @@ impl Connection {
 }
 
 fn too_much() -> String {
-    format!("{NO_KEY} A client may send {STRANGER_BYTES_MAX} bytes before AUTH")
+    format!("{NO_KEY} A client may send {UNAUTHENTICATED_BYTES_MAX} bytes before AUTH")
 }
 
 fn unknown_command(args: Args<'_>) -> Refused {

@@ -8,10 +8,10 @@ use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
-use crate::resp::commands::call::Plan;
-use crate::resp::consistent::job::{Purpose, Run};
+use crate::resp::commands::call::CommandPlan;
+use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
-use crate::resp::pipeline::{Begun, State};
+use crate::resp::pipeline::{Begun, PendingState};
 use crate::resp::session::Session;
 use crate::resp::statistics::{ReplyKind, SlowCommand};
 use crate::resp::table::needs::Needs;
@@ -20,11 +20,11 @@ use crate::resp::wire::args::Args;
 
 /// What a handled command counts as. `None` if it is not about data, or if its job or its transaction counts for it.
 #[inline]
-pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&Plan>) -> Option<Operation> {
+pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&CommandPlan>) -> Option<Operation> {
     match plan {
-        Some(Plan::Key(command, _) | Plan::Barrier(command, _)) => Some(Operation::of(command)),
-        Some(Plan::Job(_) | Plan::Transaction(_)) => None,
-        Some(Plan::Replied) if spec.has(DATA | READ) => Some(Operation::Get),
+        Some(CommandPlan::Key(command, _) | CommandPlan::Barrier(command, _)) => Some(Operation::of(command)),
+        Some(CommandPlan::Job(_) | CommandPlan::Transaction(_)) => None,
+        Some(CommandPlan::Replied) if spec.has(DATA | READ) => Some(Operation::Get),
         Some(_) | None => spec.has(DATA).then_some(Operation::Other),
     }
 }
@@ -33,6 +33,13 @@ pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&Plan>) -> Option<Op
 #[inline]
 fn verdict_on(reply: &[u8]) -> Verdict {
     reply.strip_prefix(b"-").map_or(Verdict::Done, Verdict::of_redis_error)
+}
+
+/// Where the connection stood before a handler ran. It tells where the handler's reply has gone.
+#[derive(Clone, Copy)]
+pub(super) struct BeforeHandler {
+    pub next_ticket: u64,
+    pub output_bytes: usize,
 }
 
 impl Session {
@@ -109,17 +116,17 @@ impl Session {
     }
 
     /// Counts the commands of a job that have these replies.
-    pub(super) fn count_job(&mut self, run: &Run, replies: &[Reply], host: &dyn Host) {
+    pub(super) fn count_job(&mut self, run: &JobRun, replies: &[Reply], host: &dyn Host) {
         match (&run.purpose, &replies[0]) {
-            (Purpose::Pin(_), Reply::Array(_)) => {}
+            (JobPurpose::Pin(_), Reply::Array(_)) => {}
             (_, Reply::Array(inner)) if run.job.is_transaction() => self.count_calls(inner),
             _ => self.count_calls(replies),
         }
         let replies = match (&run.purpose, &replies[0]) {
-            (Purpose::Watch(_), _) => return,
+            (JobPurpose::Watch(_), _) => return,
             // Unless it has failed, the command itself comes next.
-            (Purpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
-            (Purpose::Pin(_), _) => return,
+            (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
+            (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
             _ if run.job.is_transaction() => return,
             _ => replies,
@@ -157,18 +164,18 @@ impl Connection {
         spec: &'static CommandSpec,
         args: Args<'_>,
         mut operation: Option<Operation>,
-        before: (u64, usize),
+        before: BeforeHandler,
         host: &dyn Host,
     ) {
         let bucket = self.session.last_bucket();
-        let has_slot = self.slots.next_ticket() > before.0;
-        let reply = match self.slots.last() {
-            None => self.output.get(before.1..).unwrap_or_default(),
-            Some(slot) if has_slot => match &slot.state {
-                State::Done(reply) => &reply[..],
-                State::Waiting(_) | State::Running => {
+        let is_pending = self.pending.next_ticket() > before.next_ticket;
+        let reply = match self.pending.last() {
+            None => self.output.get(before.output_bytes..).unwrap_or_default(),
+            Some(entry) if is_pending => match &entry.state {
+                PendingState::Done(reply) => &reply[..],
+                PendingState::Waiting(_) | PendingState::Running => {
                     let key = if args.len() > 1 { args.bytes(1) } else { Bytes::new() };
-                    slot.begun = Some(Begun {
+                    entry.begun = Some(Begun {
                         spec,
                         bucket,
                         since_us: host.time_us(),
@@ -181,8 +188,8 @@ impl Connection {
                 }
             },
             // It runs together with the command before it, whose slot gets both replies.
-            Some(slot) => {
-                slot.begun.iter_mut().for_each(|begun| begun.joined += 1);
+            Some(entry) => {
+                entry.begun.iter_mut().for_each(|begun| begun.joined += 1);
                 operation = None;
                 &[]
             }

@@ -8,7 +8,7 @@ use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;
-use super::counting::operation_of;
+use super::counting::{BeforeHandler, operation_of};
 use crate::memcached::errors::write_error;
 use crate::requests::{Operation, Verdict};
 use crate::resp::access;
@@ -95,13 +95,13 @@ impl Connection {
             && !(spec.has(ACROSS) && databases::names_database(args))
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
-            return self.gather(permit, bucket, spec, args, bytes, host);
+            return self.add_to_batch(permit, bucket, spec, args, bytes, host);
         }
-        self.seal();
+        self.close_batch();
         // A revocation finds a connection by its current key, so nothing of an earlier user may be left running.
         let may_change_user = || spec.needs == Needs::Nothing && !spec.has(AT_ONCE) && !access::is_open(host);
         let may_mute = || spec.name == "client" && args.is(1, "reply");
-        if !self.slots.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
+        if !self.pending.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
         }
@@ -122,16 +122,16 @@ impl Connection {
             self.count_rejected(args);
             return self.refuse(&refused);
         };
-        let is_front = self.slots.is_empty();
+        let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
-        let (length, ticket) = (out.len(), self.slots.next_ticket());
+        let (length, next_ticket) = (out.len(), self.pending.next_ticket());
         let protocol = self.session.protocol;
         let mut call = Call {
             spec,
             args,
             session: &mut self.session,
             host: &mut *host,
-            slots: &self.slots,
+            pending: &self.pending,
             reply: Writer { out, protocol },
         };
         let handled = handler(&mut call);
@@ -145,7 +145,7 @@ impl Connection {
                 if !spec.has(NO_MULTI) {
                     self.reserve_reply(is_front, length, false);
                 }
-                self.place(plan, bytes, host);
+                self.carry_out(plan, bytes, host);
             }
             Err(refused) => {
                 let out = if is_front { &mut self.output } else { &mut self.scratch };
@@ -153,13 +153,17 @@ impl Connection {
                 self.answer(|writer| writer.error(&refused.0));
             }
         }
-        self.count_handled(spec, args, operation, (ticket, length), host);
+        let before = BeforeHandler {
+            next_ticket,
+            output_bytes: length,
+        };
+        self.count_handled(spec, args, operation, before, host);
     }
 
     /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
     /// dropped as it comes, and the connection goes on.
     pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &mut dyn Host) {
-        if self.turn_away_stranger(usize::MAX, host) {
+        if self.close_if_unauthenticated_beyond_limit(usize::MAX, host) {
             return;
         }
         let words = match too_long {

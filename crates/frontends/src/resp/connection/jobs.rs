@@ -20,18 +20,18 @@ use super::memory::SHORT_REPLY_BYTES;
 use crate::resp::access;
 use crate::resp::answer::Answer;
 use crate::resp::consistent::early_replies::MISFIT;
-use crate::resp::consistent::job::{DIVIDED_BYTES_MAX, Purpose, Run};
+use crate::resp::consistent::job::{DIVIDED_BYTES_MAX, JobPurpose, JobRun};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
-use crate::resp::pipeline::{Order, ReplyLength, Slots, State};
+use crate::resp::pipeline::{OrderingKey, PendingCommands, PendingState, ReplyLength};
 use crate::resp::table::{BLOCKING, CommandSpec, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::{Protocol, Writer};
 
 /// A job gathers no more than this. Other clients of the bucket wait while it runs.
-const GATHERED_BYTES_MAX: usize = 256 << 10;
-const GATHERED_COMMANDS_MAX: usize = 1_024;
+const BATCH_BYTES_MAX: usize = 256 << 10;
+const BATCH_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 /// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and
@@ -43,7 +43,7 @@ const DIVIDED_FACTOR: usize = 4;
 
 /// The next job. It stands behind all slots.
 #[derive(Debug)]
-pub(super) struct Gathered {
+pub(super) struct JobBatch {
     bucket: BucketId,
     builder: JobBuilder,
     came_at: Wall,
@@ -56,13 +56,13 @@ impl Connection {
     /// True while a blocking command waits for its outcome.
     #[must_use]
     pub fn is_blocked(&self) -> bool {
-        matches!(self.front_job(), Some((State::Running, run)) if run.may_wait())
+        matches!(self.front_job(), Some((PendingState::Running, run)) if run.may_wait())
     }
 
     /// True while a command such as `DBSIZE` or `KEYS` walks over the keys, which has no deadline. If its client is
     /// gone, the caller ends the connection: else each retry would add a walk to those before it.
     pub fn is_walking(&self) -> bool {
-        let answer = self.slots.front().map(|slot| &slot.answer);
+        let answer = self.pending.front().map(|entry| &entry.answer);
         matches!(answer, Some(Answer::Walk(_) | Answer::Count(_)))
     }
 
@@ -93,13 +93,13 @@ impl Connection {
 
     /// True if a job has waited for the client to read, and may start now.
     pub(super) fn has_job_to_start(&self) -> bool {
-        matches!(self.front_job(), Some((State::Waiting(_), _))) && self.unread_bytes() <= UNREAD_BYTES_MAX
+        matches!(self.front_job(), Some((PendingState::Waiting(_), _))) && self.unread_bytes() <= UNREAD_BYTES_MAX
     }
 
-    fn front_job(&self) -> Option<(&State, &Run)> {
-        let slot = self.slots.front()?;
-        let Answer::Job(run) = &slot.answer else { return None };
-        Some((&slot.state, run))
+    fn front_job(&self) -> Option<(&PendingState, &JobRun)> {
+        let entry = self.pending.front()?;
+        let Answer::Job(run) = &entry.answer else { return None };
+        Some((&entry.state, run))
     }
 
     /// Submits the job at the front, if it may start.
@@ -107,9 +107,9 @@ impl Connection {
         if !self.has_job_to_start() {
             return;
         }
-        let (ticket, left) = (Ticket(self.slots.ticket_of(0)), self.bytes_left());
-        let slot = self.slots.slot(0);
-        let Answer::Job(run) = &mut slot.answer else { return };
+        let (ticket, left) = (Ticket(self.pending.ticket_of(0)), self.bytes_left());
+        let entry = self.pending.at(0);
+        let Answer::Job(run) = &mut entry.answer else { return };
         let usual = self.job_size.bytes().next_power_of_two();
         let wanted = if run.may_wait() {
             0
@@ -120,7 +120,7 @@ impl Connection {
         };
         run.job.limit_replies(wanted.min(left).max(SHORT_REPLY_BYTES));
         self.reserved_bytes = run.job.replies_bytes_max() - SHORT_REPLY_BYTES;
-        slot.state = State::Running;
+        entry.state = PendingState::Running;
         host.submit(ticket, Command::Call(run.call(host.now(), self.has_timed_out)));
     }
 
@@ -129,7 +129,7 @@ impl Connection {
     }
 
     /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
-    pub(super) fn gather(
+    pub(super) fn add_to_batch(
         &mut self,
         _: Permit,
         bucket: BucketId,
@@ -151,21 +151,21 @@ impl Connection {
         }
         if self.session.reads_stale && spec.may_write() {
             // The job that gathers reads may get more, and those must not be stale.
-            self.seal();
+            self.close_batch();
             self.session.reads_stale = false;
         }
         if spec.has(BLOCKING)
-            && let Some(run) = Run::blocking(bucket, args)
+            && let Some(run) = JobRun::blocking(bucket, args)
         {
-            self.seal();
+            self.close_batch();
             return self.push_job(run);
         }
-        let is_full = self.gathered_bytes() + bytes > GATHERED_BYTES_MAX;
-        let fits = |next: &Gathered| next.bucket == bucket && next.builder.commands() < GATHERED_COMMANDS_MAX;
-        if is_full || !self.gathered.as_ref().is_none_or(fits) {
-            self.seal();
+        let is_full = self.batch_bytes() + bytes > BATCH_BYTES_MAX;
+        let fits = |next: &JobBatch| next.bucket == bucket && next.builder.commands() < BATCH_COMMANDS_MAX;
+        if is_full || !self.batch.as_ref().is_none_or(fits) {
+            self.close_batch();
         }
-        let next = self.gathered.get_or_insert_with(|| Gathered {
+        let next = self.batch.get_or_insert_with(|| JobBatch {
             bucket,
             builder: JobBuilder::pipeline(),
             came_at: host.now(),
@@ -176,32 +176,32 @@ impl Connection {
         next.builder.push_for(caller.as_ref(), args.words());
     }
 
-    pub(super) fn gathered_bytes(&self) -> usize {
-        self.gathered.as_ref().map_or(0, |next| next.builder.bytes())
+    pub(super) fn batch_bytes(&self) -> usize {
+        self.batch.as_ref().map_or(0, |next| next.builder.bytes())
     }
 
     /// Gives the gathered commands their slot. This must happen before anything else is answered or takes a slot.
-    pub(super) fn seal(&mut self) {
-        if let Some(next) = self.gathered.take() {
-            let purpose = Purpose::Pipeline(next.builder.commands());
-            self.push_job(Run {
+    pub(super) fn close_batch(&mut self) {
+        if let Some(next) = self.batch.take() {
+            let purpose = JobPurpose::Pipeline(next.builder.commands());
+            self.push_job(JobRun {
                 came_at: Some(next.came_at),
                 since_us: next.since_us,
                 is_stale: next.is_stale,
                 by_key: next.by_key,
-                ..Run::new(next.bucket, next.builder.finish(), purpose)
+                ..JobRun::new(next.bucket, next.builder.finish(), purpose)
             });
         }
     }
 
-    pub(super) fn push_job(&mut self, run: Run) {
-        if matches!(run.purpose, Purpose::Mixed(_)) {
+    pub(super) fn push_job(&mut self, run: JobRun) {
+        if matches!(run.purpose, JobPurpose::Mixed(_)) {
             // The connection's own commands in the transaction come before those that follow EXEC.
             self.backlog.push_front(Step::Wait);
         }
         self.push(
-            Order::BARRIER,
-            State::Waiting(None),
+            OrderingKey::BARRIER,
+            PendingState::Waiting(None),
             Answer::Job(run),
             0,
             ReplyLength::Short,
@@ -209,15 +209,15 @@ impl Connection {
     }
 
     /// Takes the outcome of the job at the front.
-    pub(super) fn settle_job(&mut self, mut run: Run, outcome: Outcome, host: &mut dyn Host) {
+    pub(super) fn settle_job(&mut self, mut run: JobRun, outcome: Outcome, host: &mut dyn Host) {
         self.reserved_bytes = 0;
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
-            (self.slots, self.gathered, self.backlog) = (Slots::default(), None, Backlog::default());
+            (self.pending, self.batch, self.backlog) = (PendingCommands::default(), None, Backlog::default());
             self.is_closing = true;
             return;
         }
-        let protocol = self.slots.slot(0).protocol;
-        self.slots.hold(0, run.held_bytes(), 0);
+        let protocol = self.pending.at(0).protocol;
+        self.pending.hold(0, run.held_bytes(), 0);
         self.has_timed_out = is_timeout(&outcome);
         let is_void = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
         let replies = match self.unblocked.take().filter(|_| is_void) {
@@ -232,20 +232,20 @@ impl Connection {
             self.on_replies(run, &replies, protocol, host)
         };
         if let Some(rest) = rest {
-            self.slots.hold(0, 0, rest.held_bytes());
-            let slot = self.slots.slot(0);
-            (slot.state, slot.answer) = (State::Waiting(None), Answer::Job(rest));
+            self.pending.hold(0, 0, rest.held_bytes());
+            let entry = self.pending.at(0);
+            (entry.state, entry.answer) = (PendingState::Waiting(None), Answer::Job(rest));
             return self.start_job(host);
         }
         self.session
-            .count_begun(self.slots.slot(0).begun.take(), &self.output[before..], host);
-        self.slots.complete(0);
-        self.slots.pop();
+            .count_begun(self.pending.at(0).begun.take(), &self.output[before..], host);
+        self.pending.complete(0);
+        self.pending.pop();
         self.release(true, host);
     }
 
     /// The reply to the first command did not fit, and nothing was done.
-    fn on_reply_too_long(&mut self, mut run: Run, protocol: Protocol, host: &dyn Host) -> Option<Run> {
+    fn on_reply_too_long(&mut self, mut run: JobRun, protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
         let limits = host.job_limits();
         let (had, left) = (
             run.job.replies_bytes_max(),
@@ -254,7 +254,7 @@ impl Connection {
         if run.may_divide() {
             // The command had only a share of the budget.
             let (by_key, reply_bytes_min) = (run.reply_bytes_min < DIVIDED_BYTES_MAX, DIVIDED_BYTES_MAX);
-            return Some(Run {
+            return Some(JobRun {
                 by_key,
                 reply_bytes_min,
                 ..run
@@ -264,7 +264,7 @@ impl Connection {
             let bytes = limits.replies_bytes;
             format!("TOOLARGE the reply may have {bytes} bytes, so nothing was written; ask for less at a time").into()
         } else if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|limit| *limit > had && left / 2 >= had) {
-            return Some(Run { reply_bytes_min, ..run });
+            return Some(JobRun { reply_bytes_min, ..run });
         } else {
             self.over_budget += 1;
             of_failure(&Failure::refused(Cause::NoMemory))
@@ -274,7 +274,7 @@ impl Connection {
     }
 
     /// The replies that the client may get now.
-    fn replies_of(&mut self, outcome: Outcome, run: &mut Run) -> Vec<Reply> {
+    fn replies_of(&mut self, outcome: Outcome, run: &mut JobRun) -> Vec<Reply> {
         if let Some(copies) = copies_in(&outcome) {
             if run.job.may_write() {
                 self.session.last_written_at = copies;
@@ -286,10 +286,10 @@ impl Connection {
     }
 
     /// Writes the client's replies. Returns the job that must follow in the same slot.
-    fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<Run> {
+    fn on_replies(&mut self, run: JobRun, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
         // Another client has taken the long element, so the wait goes on.
         if matches!(replies[0], Reply::Nil | Reply::NilArray) && run.wait_ms > 0 && run.reply_bytes_min > 0 {
-            return Some(Run {
+            return Some(JobRun {
                 reply_bytes_min: 0,
                 ..run
             });
@@ -297,7 +297,7 @@ impl Connection {
         self.session.count_job(&run, replies, host);
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
-            (Purpose::Pipeline(due), _) => {
+            (JobPurpose::Pipeline(due), _) => {
                 for reply in replies {
                     match self.framer {
                         Some(_) => self.write_memcached(reply),
@@ -309,20 +309,20 @@ impl Connection {
                     }
                 }
                 let left = due - replies.len();
-                return (left > 0).then(|| Run {
+                return (left > 0).then(|| JobRun {
                     job: run.job.after(replies.len()),
-                    purpose: Purpose::Pipeline(left),
+                    purpose: JobPurpose::Pipeline(left),
                     reply_bytes_min: REPLY_LIMITS[0],
                     ..run
                 });
             }
-            (Purpose::Watch(keys), Reply::Integer(revision)) => {
+            (JobPurpose::Watch(keys), Reply::Integer(revision)) => {
                 let revisions = std::iter::repeat(revision.cast_unsigned());
                 self.session.watches.add(run.bucket, keys.args(), revisions);
                 Writer { out, protocol }.ok();
             }
             // The groups of a split bucket have revisions of their own.
-            (Purpose::Watch(keys), Reply::Array(revisions)) if revisions.len() + 1 == keys.args().len() => {
+            (JobPurpose::Watch(keys), Reply::Array(revisions)) if revisions.len() + 1 == keys.args().len() => {
                 let revision = |reply: &Reply| {
                     if let Reply::Integer(it) = reply {
                         it.cast_unsigned()
@@ -333,18 +333,18 @@ impl Connection {
                 (self.session.watches).add(run.bucket, keys.args(), revisions.iter().map(revision));
                 Writer { out, protocol }.ok();
             }
-            (Purpose::Watch(_), error) => {
+            (JobPurpose::Watch(_), error) => {
                 self.session.watches.fail();
                 Writer { out, protocol }.reply(error);
             }
-            (Purpose::Pin(words), newest @ Reply::Array(_)) => {
-                let next = Run::waiting(run.bucket, &torc_redis::pinned(&words.args().to_vec(), newest));
+            (JobPurpose::Pin(words), newest @ Reply::Array(_)) => {
+                let next = JobRun::waiting(run.bucket, &torc_redis::pinned(&words.args().to_vec(), newest));
                 if next.is_none() {
                     Writer { out, protocol }.error(MISFIT);
                 }
                 return next;
             }
-            (Purpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
+            (JobPurpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
             (_, reply) => Writer { out, protocol }.reply(reply),
         }
         None

@@ -14,7 +14,7 @@ use super::Connection;
 use crate::memcached::errors::write_error;
 use crate::memcached::framing::Frame;
 use crate::resp::host::Host;
-use crate::resp::session::choice::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::statistics::Total;
 use crate::resp::wire::args::OwnedArgs;
 use crate::resp::wire::refused::Refused;
@@ -28,7 +28,7 @@ impl Connection {
     /// The same connection for a client of memcached, on the bucket of this name.
     #[must_use]
     pub fn speaking_memcached(mut self, bucket: &str) -> Self {
-        self.session.keep_to(Choice::Named(bucket.to_owned()));
+        self.session.keep_to(BucketChoice::Named(bucket.to_owned()));
         self.framer = Some(Box::default());
         self
     }
@@ -41,10 +41,10 @@ impl Connection {
             match framer.next(input, data_bytes_max) {
                 Frame::Command(line, data) => self.run_memcached(&line, data, host),
                 Frame::Incomplete => {
-                    self.turn_away_stranger(input.len(), host);
+                    self.close_if_unauthenticated_beyond_limit(input.len(), host);
                     return;
                 }
-                Frame::TooLarge(_) if self.turn_away_stranger(usize::MAX, host) => {}
+                Frame::TooLarge(_) if self.close_if_unauthenticated_beyond_limit(usize::MAX, host) => {}
                 Frame::TooLarge(bytes) => self.refuse(&Refused::of(format!(
                     "the value has {bytes} bytes, which is above the bucket's value_bytes_max"
                 ))),
@@ -54,19 +54,19 @@ impl Connection {
     }
 
     fn run_memcached(&mut self, line: &Bytes, mut data: Bytes, host: &mut dyn Host) {
-        let (is_stranger, mut words) = (host.identity().rights == Rights::Stranger, words_of(line));
+        let (is_unauthenticated, mut words) = (host.identity().rights == Rights::Stranger, words_of(line));
         let mut say = |text: &str| {
             self.session.steps += LOCAL_STEPS;
             self.answer(|writer| writer.out.extend_from_slice(text.as_bytes()));
         };
         match (words.next().unwrap_or_default(), words.next(), words.next()) {
             (b"quit", ..) => {
-                self.seal();
+                self.close_batch();
                 self.is_closing = true;
                 return;
             }
-            (b"set", ..) if is_stranger => return self.authenticate_memcached(&data, host),
-            _ if is_stranger => {}
+            (b"set", ..) if is_unauthenticated => return self.authenticate_memcached(&data, host),
+            _ if is_unauthenticated => {}
             (b"version", ..) => return say(&format!("VERSION {VERSION}\r\n")),
             (b"mn", ..) => return say("MN\r\n"),
             (b"verbosity", Some(b"noreply"), None) | (b"verbosity", _, Some(b"noreply")) => return,

@@ -9,7 +9,7 @@ use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::Writer;
 
 /// Most commands of one connection that wait for their reply.
-const SLOTS_MAX: usize = 1_024;
+const PENDING_MAX: usize = 1_024;
 /// Most of them whose reply may be as long as what is stored. What is expected of their length is a guess from the
 /// replies before them: this many of the longest values are in memory at once when it is wrong.
 const AWAITED_MAX: usize = 64;
@@ -33,19 +33,21 @@ impl Connection {
 
     /// How many commands more may be under way.
     pub(super) fn room(&self) -> usize {
-        let expected = self.slots.awaited() * self.reply_size.bytes();
-        let under_way = self.slots.bytes() + self.gathered_bytes() + self.unread_bytes() + expected;
+        let expected = self.pending.awaited() * self.reply_size.bytes();
+        let under_way = self.pending.bytes() + self.batch_bytes() + self.unread_bytes() + expected;
         let bytes_left = self.held_bytes_max.min(HELD_BYTES_MAX).saturating_sub(under_way);
         let of_bytes = bytes_left.div_ceil(self.reply_size.bytes().max(1));
-        let of_awaited = AWAITED_MAX.saturating_sub(self.slots.awaited());
-        of_bytes.min(of_awaited).min(SLOTS_MAX.saturating_sub(self.slots.len()))
+        let of_awaited = AWAITED_MAX.saturating_sub(self.pending.awaited());
+        of_bytes
+            .min(of_awaited)
+            .min(PENDING_MAX.saturating_sub(self.pending.len()))
     }
 
     /// What it holds: commands without a reply, replies and messages that are not sent, and subscriptions. The input is
     /// the caller's.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        let commands = self.slots.bytes() + self.gathered_bytes() + self.queued_bytes() + self.parser.held_bytes();
+        let commands = self.pending.bytes() + self.batch_bytes() + self.queued_bytes() + self.parser.held_bytes();
         // Messages count once they wait for the client.
         let waiting = |subscriber: &Subscriber| {
             if self.output.is_empty() {

@@ -27,19 +27,20 @@ use torc_core::model::outcome::Outcome;
 
 use crate::memcached::framing::Framer;
 use crate::resp::answer::{Answer, Joined, Next, Turn};
-use crate::resp::commands::call::Plan;
-use crate::resp::consistent::job::Run;
+use crate::resp::commands::call::CommandPlan;
+use crate::resp::consistent::job::JobRun;
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
-use crate::resp::pipeline::{Order, ReplyLength, Slot, Slots, State};
+use crate::resp::pipeline::{OrderingKey, PendingCommand, PendingCommands, PendingState, ReplyLength};
 use crate::resp::pubsub::channels::Channels;
 use crate::resp::session::Session;
 use crate::resp::session::shared::Shared;
 use crate::resp::wire::parser::Parser;
 use crate::resp::wire::writer::{Protocol, Writer};
 use backlog::{Backlog, Step};
-use jobs::Gathered;
+use jobs::JobBatch;
 use overflow::Overflow;
+use reading::CommandSize;
 use reply_size::ReplySize;
 
 /// One client connection's protocol state.
@@ -49,9 +50,9 @@ pub struct Connection {
     parser: Parser,
     /// Only for a client of memcached, which needs no parser.
     framer: Option<Box<Framer>>,
-    slots: Slots,
+    pending: PendingCommands,
     reply_size: ReplySize,
-    gathered: Option<Gathered>,
+    batch: Option<JobBatch>,
     /// How long the replies of its jobs were of late.
     job_size: ReplySize,
     /// Reserved for the replies of the current job.
@@ -71,7 +72,7 @@ pub struct Connection {
     /// Replies on their way into a slot.
     scratch: BytesMut,
     /// Commands found in the input: bytes and arguments of each.
-    turn: Vec<(usize, usize)>,
+    turn: Vec<CommandSize>,
     held_bytes_max: usize,
     /// Replies refused for lack of memory, for the caller to count.
     over_budget: u64,
@@ -97,9 +98,9 @@ impl Connection {
             framer: None,
             unblocked: None,
             parser: Parser::default(),
-            slots: Slots::default(),
+            pending: PendingCommands::default(),
             reply_size: ReplySize::default(),
-            gathered: None,
+            batch: None,
             job_size: ReplySize::NOTHING,
             reserved_bytes: 0,
             has_given_up: false,
@@ -148,7 +149,7 @@ impl Connection {
     /// True if the connection is to be closed once the output is sent.
     #[must_use]
     pub fn is_closing(&self) -> bool {
-        self.is_closing && self.slots.is_empty()
+        self.is_closing && self.pending.is_empty()
     }
 
     /// True if the connection is closed because what came was HTTP: a page in somebody's browser may have tried to run
@@ -174,7 +175,7 @@ impl Connection {
     /// Commands whose reply is not written yet.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.slots.len()
+        self.pending.len()
     }
 
     /// Continues with the backlog while the connection's bounds allow.
@@ -197,13 +198,13 @@ impl Connection {
 
     /// True if the backlog can't go on before all that is under way is answered.
     fn waits_for_replies(&self) -> bool {
-        self.backlog.waits() && (!self.slots.is_empty() || self.gathered.is_some())
+        self.backlog.waits() && (!self.pending.is_empty() || self.batch.is_some())
     }
 
     /// Starts the next job if nothing is before it. Until then more commands may join it.
     fn end_turn(&mut self, host: &mut dyn Host) {
-        if self.slots.is_empty() {
-            self.seal();
+        if self.pending.is_empty() {
+            self.close_batch();
         }
         self.start_job(host);
         self.drop_muted();
@@ -216,54 +217,54 @@ impl Connection {
     }
 
     /// Does what a handler decided.
-    fn place(&mut self, plan: Plan, bytes: usize, host: &mut dyn Host) {
+    fn carry_out(&mut self, plan: CommandPlan, bytes: usize, host: &mut dyn Host) {
         match plan {
-            Plan::Replied => self.keep_scratch(),
-            Plan::RepliedLast => {
+            CommandPlan::Replied => self.keep_scratch(),
+            CommandPlan::RepliedLast => {
                 self.keep_scratch();
                 self.is_closing = true;
             }
-            Plan::Key(command, answer) => {
+            CommandPlan::Key(command, answer) => {
                 let (order, length) = (order_of(&command), length_of(&command));
-                let may_start = self.slots.may_start(order);
+                let may_start = self.pending.may_start(order);
                 if may_start && let Some(outcome) = host.answer_now(&command) {
                     return self.answered(order, answer, outcome, bytes, host);
                 }
                 let join = |waiting: &mut _, its_answer: &mut _| {
                     host.has_feature(features::JOINED_HSETS) && Joined::join((waiting, its_answer), (&command, &answer))
                 };
-                if !may_start && self.slots.join_last(bytes + Joined::COMMAND_BYTES, join) {
+                if !may_start && self.pending.join_last(bytes + Joined::COMMAND_BYTES, join) {
                     return;
                 }
                 let state = if may_start {
-                    host.submit(Ticket(self.slots.next_ticket()), command);
-                    State::Running
+                    host.submit(Ticket(self.pending.next_ticket()), command);
+                    PendingState::Running
                 } else {
-                    State::Waiting(Some(Box::new(command)))
+                    PendingState::Waiting(Some(Box::new(command)))
                 };
                 self.push(order, state, answer, bytes, length);
             }
-            Plan::Barrier(command, answer) => {
+            CommandPlan::Barrier(command, answer) => {
                 let length = length_of(&command);
-                let state = State::Waiting(Some(Box::new(command)));
-                self.push(Order::BARRIER, state, answer, bytes, length);
+                let state = PendingState::Waiting(Some(Box::new(command)));
+                self.push(OrderingKey::BARRIER, state, answer, bytes, length);
                 self.release(false, host);
             }
-            Plan::Pause(answer) => {
-                if matches!(answer, Answer::Errand(_)) {
+            CommandPlan::Pause(answer) => {
+                if matches!(answer, Answer::HostRequest(_)) {
                     // It may change what the next commands mean.
                     self.backlog.push_front(Step::Wait);
                 }
                 let length = ReplyLength::Short;
-                self.push(Order::BARRIER, State::Waiting(None), answer, bytes, length);
+                self.push(OrderingKey::BARRIER, PendingState::Waiting(None), answer, bytes, length);
                 self.release(false, host);
             }
-            Plan::Replying(wanted) => self.set_replying(wanted),
-            Plan::Transaction(transaction) => {
+            CommandPlan::Replying(wanted) => self.set_replying(wanted),
+            CommandPlan::Transaction(transaction) => {
                 self.answer(|writer| writer.array(transaction.commands.len()));
                 self.backlog.begin_transaction(vec![Step::Queued(transaction)]);
             }
-            Plan::Job(run) => self.push_job(Run {
+            CommandPlan::Job(run) => self.push_job(JobRun {
                 came_at: Some(host.now()),
                 since_us: host.time_us(),
                 ..run
@@ -272,9 +273,9 @@ impl Connection {
     }
 
     /// Handles a command that had its outcome before it took a slot.
-    fn answered(&mut self, order: Order, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
+    fn answered(&mut self, order: OrderingKey, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
         let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
-        let is_front = self.slots.is_empty();
+        let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
         let before = out.len();
         let mut turn = Turn {
@@ -291,22 +292,22 @@ impl Connection {
             }
             Next::Ask(command, answer) => {
                 let length = length_of(&command);
-                host.submit(Ticket(self.slots.next_ticket()), command);
-                self.push(order, State::Running, answer, bytes, length);
+                host.submit(Ticket(self.pending.next_ticket()), command);
+                self.push(order, PendingState::Running, answer, bytes, length);
             }
-            Next::Send(errand, answer) => {
-                host.send(Ticket(self.slots.next_ticket()), errand);
-                self.push(order, State::Running, answer, bytes, ReplyLength::Short);
+            Next::Send(request, answer) => {
+                host.send(Ticket(self.pending.next_ticket()), request);
+                self.push(order, PendingState::Running, answer, bytes, ReplyLength::Short);
             }
         }
     }
 
-    fn push(&mut self, order: Order, state: State, answer: Answer, bytes: usize, length: ReplyLength) {
+    fn push(&mut self, order: OrderingKey, state: PendingState, answer: Answer, bytes: usize, length: ReplyLength) {
         let protocol = self.session.protocol;
         let bytes = bytes + answer.held_bytes();
-        self.slots.push(
+        self.pending.push(
             order,
-            Slot {
+            PendingCommand {
                 state,
                 answer,
                 protocol,
@@ -319,18 +320,18 @@ impl Connection {
     }
 
     fn settle(&mut self, ticket: Ticket, outcome: Outcome, host: &mut dyn Host) {
-        let Some(index) = self.slots.index_of(ticket.0) else {
+        let Some(index) = self.pending.index_of(ticket.0) else {
             return;
         };
-        let slot = self.slots.slot(index);
-        if !matches!(slot.state, State::Running) {
+        let entry = self.pending.at(index);
+        if !matches!(entry.state, PendingState::Running) {
             return;
         }
-        let answer = std::mem::replace(&mut slot.answer, Answer::Silent);
+        let answer = std::mem::replace(&mut entry.answer, Answer::Silent);
         if let Answer::Job(run) = answer {
             return self.settle_job(run, outcome, host);
         }
-        let (protocol, reply_length, mut held) = (slot.protocol, slot.length, answer.held_bytes());
+        let (protocol, reply_length, mut held) = (entry.protocol, entry.length, answer.held_bytes());
         let room = self.room_for_reply(held);
         let out = if index == 0 {
             &mut self.output
@@ -352,17 +353,17 @@ impl Connection {
         let next = answer.on(outcome, &mut turn);
         if let Next::Ask(_, answer) | Next::Send(_, answer) = &next {
             let before_part = std::mem::replace(&mut held, answer.held_bytes());
-            self.slots.hold(index, before_part, held);
+            self.pending.hold(index, before_part, held);
             if self.has_room_for(held) {
-                return self.go_on_with(index, next, host);
+                return self.start_next_part(index, next, host);
             }
             self.refuse_reply(index == 0, before, false);
         }
-        if let Some(scope) = scope.filter(|_| self.slots.slot(index).is_in_parts) {
+        if let Some(scope) = scope.filter(|_| self.pending.at(index).is_in_parts) {
             host.has_run(&scope);
         }
         // It is in the reply now, or given up.
-        self.slots.hold(index, held, 0);
+        self.pending.hold(index, held, 0);
         if reply_length == ReplyLength::Any {
             let out = if index == 0 { &self.output } else { &self.scratch };
             self.reply_size.note(out.len() - before);
@@ -372,36 +373,36 @@ impl Connection {
         }
         let out = if index == 0 { &self.output } else { &self.scratch };
         self.session
-            .count_begun(self.slots.slot(index).begun.take(), &out[before..], host);
-        let order = self.slots.complete(index);
+            .count_begun(self.pending.at(index).begun.take(), &out[before..], host);
+        let order = self.pending.complete(index);
         if index > 0 {
-            self.slots.keep(index, self.scratch.split().freeze());
+            self.pending.keep(index, self.scratch.split().freeze());
         }
-        if let Some(next) = (order != Order::BARRIER)
-            .then(|| self.slots.next_ready(order, index + 1))
+        if let Some(next) = (order != OrderingKey::BARRIER)
+            .then(|| self.pending.next_ready(order, index + 1))
             .flatten()
         {
             self.start(next, host);
         }
         if index == 0 {
-            self.slots.pop();
-            self.release(order == Order::BARRIER, host);
+            self.pending.pop();
+            self.release(order == OrderingKey::BARRIER, host);
         }
     }
 
     /// Starts the next part of a slot's command.
-    fn go_on_with(&mut self, index: usize, next: Next, host: &mut dyn Host) {
-        let ticket = Ticket(self.slots.ticket_of(index));
-        let slot = self.slots.slot(index);
-        slot.is_in_parts = true;
+    fn start_next_part(&mut self, index: usize, next: Next, host: &mut dyn Host) {
+        let ticket = Ticket(self.pending.ticket_of(index));
+        let entry = self.pending.at(index);
+        entry.is_in_parts = true;
         match next {
             Next::Ask(command, answer) => {
-                slot.answer = answer;
+                entry.answer = answer;
                 host.submit(ticket, command);
             }
-            Next::Send(errand, answer) => {
-                slot.answer = answer;
-                host.send(ticket, errand);
+            Next::Send(request, answer) => {
+                entry.answer = answer;
+                host.send(ticket, request);
             }
             Next::Done => {}
         }
@@ -410,37 +411,37 @@ impl Connection {
     /// Sends replies that have come to the front, and starts what waited for a barrier or is one.
     fn release(&mut self, mut barrier_is_done: bool, host: &mut dyn Host) {
         loop {
-            while let Some(reply) = self.slots.pop_done() {
+            while let Some(reply) = self.pending.pop_done() {
                 self.output.extend_from_slice(&reply);
             }
-            let Some(slot) = self.slots.waiting_barrier() else {
+            let Some(entry) = self.pending.waiting_barrier() else {
                 break;
             };
-            if matches!(slot.answer, Answer::Job(_)) {
+            if matches!(entry.answer, Answer::Job(_)) {
                 return self.start_job(host);
             }
-            let State::Waiting(command) = std::mem::replace(&mut slot.state, State::Running) else {
+            let PendingState::Waiting(command) = std::mem::replace(&mut entry.state, PendingState::Running) else {
                 break;
             };
             if let Some(command) = command {
-                host.submit(Ticket(self.slots.ticket_of(0)), *command);
+                host.submit(Ticket(self.pending.ticket_of(0)), *command);
                 return;
             }
-            let answer = std::mem::replace(&mut slot.answer, Answer::Told);
-            if let Answer::Errand(errand) = answer {
-                return host.send(Ticket(self.slots.ticket_of(0)), *errand);
+            let answer = std::mem::replace(&mut entry.answer, Answer::Told);
+            if let Answer::HostRequest(request) = answer {
+                return host.send(Ticket(self.pending.ticket_of(0)), *request);
             }
-            let protocol = slot.protocol;
+            let protocol = entry.protocol;
             let out = &mut self.output;
             answer.without_outcome(&mut Writer { out, protocol }, &self.session);
-            self.session.count_begun(slot.begun.take(), b"", host);
-            self.slots.complete(0);
-            self.slots.pop();
+            self.session.count_begun(entry.begun.take(), b"", host);
+            self.pending.complete(0);
+            self.pending.pop();
             barrier_is_done = true;
         }
         if barrier_is_done {
             let mut from = 0;
-            while let Some(index) = self.slots.next_released(from) {
+            while let Some(index) = self.pending.next_released(from) {
                 self.start(index, host);
                 from = index + 1;
             }
@@ -448,17 +449,17 @@ impl Connection {
     }
 
     fn start(&mut self, index: usize, host: &mut dyn Host) {
-        let ticket = Ticket(self.slots.ticket_of(index));
-        let slot = self.slots.slot(index);
-        if let State::Waiting(Some(command)) = std::mem::replace(&mut slot.state, State::Running) {
+        let ticket = Ticket(self.pending.ticket_of(index));
+        let entry = self.pending.at(index);
+        if let PendingState::Waiting(Some(command)) = std::mem::replace(&mut entry.state, PendingState::Running) {
             host.submit(ticket, *command);
         }
     }
 
     fn answer(&mut self, write: impl FnOnce(&mut Writer<'_>)) {
-        self.seal();
+        self.close_batch();
         let protocol: Protocol = self.session.protocol;
-        let out = if self.slots.is_empty() {
+        let out = if self.pending.is_empty() {
             &mut self.output
         } else {
             &mut self.scratch
@@ -469,14 +470,14 @@ impl Connection {
 
     /// A reply that was not written to the output goes behind those that are still to come.
     fn keep_scratch(&mut self) {
-        if self.slots.is_empty() {
+        if self.pending.is_empty() {
             return;
         }
         let reply = self.scratch.split().freeze();
         let bytes = reply.len();
         self.push(
-            Order::FREE,
-            State::Done(reply),
+            OrderingKey::FREE,
+            PendingState::Done(reply),
             Answer::Silent,
             bytes,
             ReplyLength::Short,
@@ -490,16 +491,16 @@ impl Drop for Connection {
     }
 }
 
-fn order_of(command: &Command) -> Order {
+fn order_of(command: &Command) -> OrderingKey {
     match command {
-        Command::Get(get) => Order::of_key(get.target.bucket, &get.target.key),
-        Command::Put(put) => Order::of_key(put.target.bucket, &put.target.key),
-        Command::Update(update) => Order::of_key(update.target.bucket, &update.target.key),
-        Command::View(view) => Order::of_key(view.target.bucket, &view.target.key),
-        Command::List(list) => Order::of_key(list.bucket, &list.key),
-        Command::Inspect(inspect) => Order::of_key(inspect.target.bucket, &inspect.target.key),
+        Command::Get(get) => OrderingKey::of_key(get.target.bucket, &get.target.key),
+        Command::Put(put) => OrderingKey::of_key(put.target.bucket, &put.target.key),
+        Command::Update(update) => OrderingKey::of_key(update.target.bucket, &update.target.key),
+        Command::View(view) => OrderingKey::of_key(view.target.bucket, &view.target.key),
+        Command::List(list) => OrderingKey::of_key(list.bucket, &list.key),
+        Command::Inspect(inspect) => OrderingKey::of_key(inspect.target.bucket, &inspect.target.key),
         Command::Keys(_) | Command::Clear(_) | Command::Batch(_) | Command::Call(_) | Command::Import(_) => {
-            Order::BARRIER
+            OrderingKey::BARRIER
         }
     }
 }

@@ -62,7 +62,7 @@ impl Connection {
     }
 
     fn has_nothing_under_way(&self) -> bool {
-        self.slots.is_empty() && self.backlog.is_empty() && self.gathered.is_none()
+        self.pending.is_empty() && self.backlog.is_empty() && self.batch.is_none()
     }
 
     /// True if [`Self::write_refusals`] would write some.

@@ -21,6 +21,13 @@ const LARGE_BYTES: usize = 256 << 10;
 /// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
 const BULK_SLACK_BYTES: usize = 1 << 20;
 
+/// The size of a whole command that the parser has found in the input.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CommandSize {
+    bytes: usize,
+    arguments: usize,
+}
+
 impl Connection {
     pub(super) fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
         let bulk_bytes_max = self.bulk_bytes_max(host.catalog());
@@ -38,7 +45,7 @@ impl Connection {
                 let parsed = self.parser.next(&input[read..], bulk_bytes_max);
                 match parsed {
                     Parsed::Command { bytes, arguments } => {
-                        self.turn.push((bytes, arguments));
+                        self.turn.push(CommandSize { bytes, arguments });
                         read += bytes;
                         if self.turn.len() >= room {
                             break None;
@@ -49,7 +56,7 @@ impl Connection {
                         self.count_skipped(bytes, host);
                     }
                     Parsed::Incomplete if self.turn.is_empty() => {
-                        self.turn_away_stranger(input.len(), host);
+                        self.close_if_unauthenticated_beyond_limit(input.len(), host);
                         return;
                     }
                     end => break Some(end),
@@ -85,11 +92,13 @@ impl Connection {
     fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
         let spans = self.parser.lend();
         let turn = std::mem::take(&mut self.turn);
-        let commands = turn.iter().scan((0, 0), |(base, used), &(bytes, arguments)| {
-            let args = Args::new(frame, *base, &spans[*used..][..arguments]);
-            (*base, *used) = (*base + bytes, *used + arguments);
-            Some((args, bytes))
-        });
+        let commands = turn
+            .iter()
+            .scan((0, 0), |(base, used), &CommandSize { bytes, arguments }| {
+                let args = Args::new(frame, *base, &spans[*used..][..arguments]);
+                (*base, *used) = (*base + bytes, *used + arguments);
+                Some((args, bytes))
+            });
         if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
             self.look_ahead(commands.clone().map(|(args, _)| args), host);
         }
@@ -100,7 +109,7 @@ impl Connection {
                 self.dispatch(args, bytes, host);
             }
         }
-        let used = turn.iter().map(|(_, arguments)| arguments).sum();
+        let used = turn.iter().map(|command| command.arguments).sum();
         self.turn = turn;
         self.parser.give_back(spans, used);
         self.run_backlog(host);

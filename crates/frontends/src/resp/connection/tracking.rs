@@ -4,7 +4,7 @@ use torc_core::access::Permit;
 
 use super::Connection;
 use crate::resp::answer::Answer;
-use crate::resp::commands::call::Plan;
+use crate::resp::commands::call::CommandPlan;
 use crate::resp::host::Host;
 use crate::resp::table::{CommandSpec, READ, SCRIPT, WRITE};
 use crate::resp::wire::args::Args;
@@ -29,14 +29,14 @@ impl Connection {
         tracking.see(host.catalog());
         let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
-        let places = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
-        let places = places.flatten().unwrap_or_default();
-        tracking.note(bucket, places.iter().map(|place| args.at(*place)), is_read);
-        if is_read && !places.is_empty() {
+        let indexes = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
+        let indexes = indexes.flatten().unwrap_or_default();
+        tracking.note(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
+        if is_read && !indexes.is_empty() {
             self.follow_bucket(host);
         }
         self.route(permit, spec, args, bytes, host);
-        let ticket = self.slots.next_ticket() + u64::from(self.gathered.is_some());
+        let ticket = self.pending.next_ticket() + u64::from(self.batch.is_some());
         let Some(tracking) = self
             .session
             .tracking
@@ -60,9 +60,9 @@ impl Connection {
                 .as_mut()
                 .and_then(|tracking| tracking.follow(bucket))
         {
-            self.seal();
-            self.place(
-                Plan::Barrier(first, Answer::Following { bucket, says_ok: false }),
+            self.close_batch();
+            self.carry_out(
+                CommandPlan::Barrier(first, Answer::Following { bucket, says_ok: false }),
                 0,
                 host,
             );
@@ -78,7 +78,7 @@ impl Connection {
             .as_mut()
             .filter(|_| !self.backlog.is_in_transaction())
         {
-            tracking.on_answered(self.slots.ticket_of(0));
+            tracking.on_answered(self.pending.ticket_of(0));
         }
     }
 

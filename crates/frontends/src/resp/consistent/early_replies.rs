@@ -24,7 +24,7 @@ impl EarlyReplies {
         if self.replies.is_empty() {
             return job.clone();
         }
-        let mut rest = job.only(|place| self.replies[place].is_none());
+        let mut rest = job.only(|index| self.replies[index].is_none());
         rest.limit_replies(job.replies_bytes_max());
         rest
     }
@@ -36,14 +36,14 @@ impl EarlyReplies {
         }
         self.bytes += outcome.found_bytes();
         self.replies.resize(due, None);
-        let sent = Vec::from_iter((0..due).filter(|place| self.replies[*place].is_none()));
+        let sent = Vec::from_iter((0..due).filter(|index| self.replies[*index].is_none()));
         let parts = match outcome {
             Outcome::Parts(parts) => parts,
             whole => vec![((0..sent.len()).collect(), whole)],
         };
-        for (places, outcome) in parts {
-            for (place, reply) in places.iter().zip(replies_in(&outcome, places.len())) {
-                self.replies[sent[*place]] = Some(reply);
+        for (indexes, outcome) in parts {
+            for (index, reply) in indexes.iter().zip(replies_in(&outcome, indexes.len())) {
+                self.replies[sent[*index]] = Some(reply);
             }
         }
         self.take_leading()

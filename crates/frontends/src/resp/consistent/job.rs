@@ -20,7 +20,7 @@ pub(crate) const DIVIDED_BYTES_MAX: usize = 2 << 20;
 
 /// A job that has not been answered yet.
 #[derive(Debug)]
-pub(crate) struct Run {
+pub(crate) struct JobRun {
     /// Where it runs.
     pub bucket: BucketId,
     pub job: Job,
@@ -35,7 +35,7 @@ pub(crate) struct Run {
     /// The least memory that its replies need, as far as earlier attempts have shown.
     pub reply_bytes_min: usize,
     /// What becomes of the replies.
-    pub purpose: Purpose,
+    pub purpose: JobPurpose,
     /// A follower may run it.
     pub is_stale: bool,
     /// It need keep only the order of each slot.
@@ -45,7 +45,7 @@ pub(crate) struct Run {
 
 /// What becomes of a job's replies.
 #[derive(Debug)]
-pub(crate) enum Purpose {
+pub(crate) enum JobPurpose {
     /// The client gets this many. If fewer come, the rest of the job is submitted.
     Pipeline(usize),
     /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
@@ -56,9 +56,9 @@ pub(crate) enum Purpose {
     Pin(OwnedArgs),
 }
 
-impl Run {
+impl JobRun {
     /// A job that does not block.
-    pub(crate) fn new(bucket: BucketId, job: Job, purpose: Purpose) -> Self {
+    pub(crate) fn new(bucket: BucketId, job: Job, purpose: JobPurpose) -> Self {
         Self {
             bucket,
             job,
@@ -78,7 +78,7 @@ impl Run {
     pub(crate) fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
         let words = args.to_vec();
         match torc_redis::pin_job(&words) {
-            Some(job) => Some(Self::new(bucket, job, Purpose::Pin(args.to_owned()))),
+            Some(job) => Some(Self::new(bucket, job, JobPurpose::Pin(args.to_owned()))),
             None => Self::waiting(bucket, &words),
         }
     }
@@ -90,7 +90,7 @@ impl Run {
         builder.push(words);
         Some(Self {
             wait_ms,
-            ..Self::new(bucket, builder.finish(), Purpose::Pipeline(1))
+            ..Self::new(bucket, builder.finish(), JobPurpose::Pipeline(1))
         })
     }
 
@@ -131,7 +131,7 @@ impl Run {
 
     /// How many replies the whole job has.
     pub(crate) fn replies_due(&self) -> usize {
-        if let Purpose::Pipeline(count) = self.purpose {
+        if let JobPurpose::Pipeline(count) = self.purpose {
             count
         } else {
             1
@@ -141,9 +141,11 @@ impl Run {
     /// What it holds in memory.
     pub(crate) fn held_bytes(&self) -> usize {
         let beside = match &self.purpose {
-            Purpose::Pipeline(_) => 0,
-            Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
-            Purpose::Watch(words) | Purpose::Pin(words) => words.weight(),
+            JobPurpose::Pipeline(_) => 0,
+            JobPurpose::Mixed(own) => {
+                size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>()
+            }
+            JobPurpose::Watch(words) | JobPurpose::Pin(words) => words.weight(),
         };
         self.job.as_bytes().len() + self.early.bytes() + beside
     }

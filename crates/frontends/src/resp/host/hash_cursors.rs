@@ -9,7 +9,7 @@ use torc_core::base::id::BucketId;
 /// walks fields by a 64-bit hash, so small a number is the beginning of the walk for all but one field in a million.
 const CURSOR_BITS: u32 = 44;
 /// Names that a node remembers: 4 MiB if each is as long as a field's can be.
-const SLOTS: usize = 4_096;
+const ENTRIES: usize = 4_096;
 
 /// Identifies a hash that is being scanned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,7 +46,7 @@ fn digest(seed: u64, bytes: &[u8]) -> u64 {
 
 /// The hash is part of it: where a page begins tells of the name, and a client may not read every bucket.
 #[derive(Clone, Debug)]
-struct Slot {
+struct Entry {
     hash: Walked,
     id: u64,
     name: Bytes,
@@ -54,11 +54,11 @@ struct Slot {
 
 /// A cache for all connections of a node. A new name takes the slot of an old one.
 #[derive(Debug)]
-pub struct HashCursors(Mutex<Vec<Option<Slot>>>);
+pub struct HashCursors(Mutex<Vec<Option<Entry>>>);
 
 impl Default for HashCursors {
     fn default() -> Self {
-        Self(Mutex::new(vec![None; SLOTS]))
+        Self(Mutex::new(vec![None; ENTRIES]))
     }
 }
 
@@ -67,9 +67,9 @@ impl HashCursors {
     pub(crate) fn remember(&self, hash: Walked, field: &[u8]) {
         // A slice would keep the whole message that the name came in.
         let name = Bytes::copy_from_slice(field);
-        let mut slots = self.slots();
+        let mut entries = self.entries();
         for id in [hash.key, hash.cursor(field)] {
-            slots[id as usize % SLOTS] = Some(Slot {
+            entries[id as usize % ENTRIES] = Some(Entry {
                 hash,
                 id,
                 name: name.clone(),
@@ -79,8 +79,8 @@ impl HashCursors {
 
     /// The field of a cursor that was given for this hash.
     pub(crate) fn field(&self, hash: Walked, cursor: u64) -> Option<Bytes> {
-        let slot = self.slots()[cursor as usize % SLOTS].clone()?;
-        (slot.hash == hash && slot.id == cursor).then_some(slot.name)
+        let entry = self.entries()[cursor as usize % ENTRIES].clone()?;
+        (entry.hash == hash && entry.id == cursor).then_some(entry.name)
     }
 
     /// The field of the last cursor that was given for a hash.
@@ -88,7 +88,7 @@ impl HashCursors {
         self.field(hash, hash.key)
     }
 
-    fn slots(&self) -> MutexGuard<'_, Vec<Option<Slot>>> {
+    fn entries(&self) -> MutexGuard<'_, Vec<Option<Entry>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -21,7 +21,7 @@ use torc_redis::JobLimits;
 use crate::resp::host::discovery::Discovery;
 use crate::resp::host::hash_cursors::HashCursors;
 use crate::resp::host::key_counts::KeyCounts;
-use crate::resp::host::request::Errand;
+use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 
 /// Names a submitted command of one connection.
@@ -33,7 +33,7 @@ pub trait Host {
     /// inside this call.
     fn submit(&mut self, ticket: Ticket, command: Command);
     /// The same for an errand.
-    fn send(&mut self, ticket: Ticket, errand: Errand);
+    fn send(&mut self, ticket: Ticket, request: HostRequest);
     /// The outcome of a command that can be answered inside this call; `None`: submit it.
     fn answer_now(&mut self, command: &Command) -> Option<Outcome>;
     /// Shows a string of a bucket, or that there is none, if that can be known inside this call; false: submit a get.

@@ -4,18 +4,18 @@
 use bytes::Bytes;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Errand {
+pub enum HostRequest {
     /// SWAPDB. It answers OK or an error.
     SwapDatabases(u8, u8),
     /// Sets `notify-keyspace-events` for the cluster, and answers likewise.
     SetEvents(u16),
     /// MIGRATE.
-    Send(Sending),
+    Send(RemoteCommands),
 }
 
 /// Commands for another server, each of which answers one line. The outcome has those lines, or one `IOERR`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Sending {
+pub struct RemoteCommands {
     pub host: String,
     pub port: u16,
     /// The longest that the server may be silent.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
 
 use crate::resp::matcher::MATCH_STEPS_MAX;
-use crate::resp::pubsub::registry::Roster;
+use crate::resp::pubsub::registry::SubscriptionRegistry;
 use crate::resp::pubsub::subscriber::{Content, Inbox, Message};
 use crate::resp::wire::refused::Refused;
 
@@ -45,7 +45,7 @@ pub struct Delivered {
 
 /// What a connection can subscribe to. Each kind has its own names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum SubscriptionKind {
     /// SUBSCRIBE.
     Channel,
     /// PSUBSCRIBE.
@@ -58,7 +58,7 @@ pub(crate) enum Kind {
 #[derive(Debug)]
 pub struct Channels {
     /// What the other nodes know of them, and this one of theirs.
-    pub roster: Roster,
+    pub roster: SubscriptionRegistry,
     /// Of all subscriptions.
     bytes_max: usize,
     unread_bytes_max: AtomicUsize,
@@ -83,7 +83,7 @@ impl Channels {
     #[must_use]
     pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
-            roster: Roster::new(in_flight_bytes_max / 4),
+            roster: SubscriptionRegistry::new(in_flight_bytes_max / 4),
             bytes_max: in_flight_bytes_max / 4,
             unread_bytes_max: AtomicUsize::new(in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX)),
             table: Mutex::default(),
@@ -122,7 +122,9 @@ impl Channels {
     pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
         let (kind, channel) = channel
             .strip_prefix(SHARD_CHANNEL_PREFIX)
-            .map_or((Kind::Channel, channel), |name| (Kind::Shard, name));
+            .map_or((SubscriptionKind::Channel, channel), |name| {
+                (SubscriptionKind::Shard, name)
+            });
         if channel.len() > NAME_BYTES_MAX {
             return Delivered::default();
         }
@@ -130,15 +132,17 @@ impl Channels {
         let exact = table.listeners[kind as usize]
             .get_key_value(channel)
             .map(|found| (kind, found));
-        let patterns = table.listeners[Kind::Pattern as usize].iter();
-        let tried = patterns.take_while(|_| kind == Kind::Channel).map_while(|found| {
-            *steps = steps.saturating_sub(PATTERN_STEPS);
-            Some((found, glob::matches_within(found.0, channel, steps)?))
-        });
+        let patterns = table.listeners[SubscriptionKind::Pattern as usize].iter();
+        let tried = patterns
+            .take_while(|_| kind == SubscriptionKind::Channel)
+            .map_while(|found| {
+                *steps = steps.saturating_sub(PATTERN_STEPS);
+                Some((found, glob::matches_within(found.0, channel, steps)?))
+            });
         let matching = tried.filter_map(|(found, is_match)| is_match.then_some(found));
         let found: Vec<_> = exact
             .into_iter()
-            .chain(matching.map(|found| (Kind::Pattern, found)))
+            .chain(matching.map(|found| (SubscriptionKind::Pattern, found)))
             .collect();
         if found.is_empty() {
             return Delivered::default();
@@ -196,7 +200,7 @@ impl Channels {
     }
 
     /// The names that have subscribers at any node, in order.
-    pub(crate) fn names(&self, kind: Kind) -> Vec<Bytes> {
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> Vec<Bytes> {
         let mut names: Vec<Bytes> = self.table().listeners[kind as usize].keys().cloned().collect();
         names.extend(self.roster.names(kind));
         names.sort();
@@ -205,17 +209,17 @@ impl Channels {
     }
 
     /// How many names have subscribers at this node.
-    pub(crate) fn own_count(&self, kind: Kind) -> usize {
+    pub(crate) fn own_count(&self, kind: SubscriptionKind) -> usize {
         self.table().listeners[kind as usize].len()
     }
 
     /// How many subscribers a name has at all nodes.
-    pub(crate) fn subscribers(&self, kind: Kind, name: &[u8]) -> usize {
+    pub(crate) fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> usize {
         let own = self.table().listeners[kind as usize].get(name).map_or(0, BTreeMap::len);
         own + self.roster.subscribers(kind, name)
     }
 
-    pub(super) fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
+    pub(super) fn add(&self, kind: SubscriptionKind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
         let mut table = self.table();
         if table.bytes + held_by(name) > self.bytes_max {
             return Err(Refused::of(format!(
@@ -224,7 +228,7 @@ impl Channels {
                 self.bytes_max
             )));
         }
-        if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
+        if kind == SubscriptionKind::Pattern && !table.listeners[kind as usize].contains_key(name) {
             if table.patterns_weight + pattern_steps(name) > MATCH_STEPS_MAX {
                 return Err(Refused::of(format!(
                     "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer \
@@ -240,7 +244,7 @@ impl Channels {
         Ok(())
     }
 
-    pub(super) fn remove(&self, kind: Kind, name: &[u8], id: u64) {
+    pub(super) fn remove(&self, kind: SubscriptionKind, name: &[u8], id: u64) {
         let table = &mut *self.table();
         let names = &mut table.listeners[kind as usize];
         let Some(inboxes) = names.get_mut(name) else { return };
@@ -249,7 +253,7 @@ impl Channels {
         table.bytes -= held_by(name);
         if inboxes.is_empty() {
             names.remove(name);
-            if kind == Kind::Pattern {
+            if kind == SubscriptionKind::Pattern {
                 table.patterns_weight -= pattern_steps(name);
             }
         }

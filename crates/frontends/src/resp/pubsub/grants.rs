@@ -2,7 +2,7 @@
 
 use torc_core::access::{Need, is_sentinel_channel};
 
-use crate::resp::pubsub::registry::Roster;
+use crate::resp::pubsub::registry::SubscriptionRegistry;
 
 /// Lettuce and node-redis listen to these events of Sentinel without their `+`, so on ordinary channels.
 const MISNAMED_EVENTS: [&[u8]; 4] = [
@@ -23,9 +23,9 @@ pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
 }
 
 /// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
-pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
+pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], registry: &SubscriptionRegistry) -> Need<'a> {
     let is_for_events = match pattern {
-        b"*" => roster.has_sentinel_clients(),
+        b"*" => registry.has_sentinel_clients(),
         [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
         [b'+' | b'-', ..] => is_sentinel_channel(pattern),
         _ => MISNAMED_EVENTS.contains(&pattern),

@@ -3,8 +3,9 @@
 //!
 //! This node's go into its presence table, and its peers' tables are kept here. A key is a tag and a name:
 //! ```text
-//! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE      3 | id, u64 BE → "address name"      5 | id, u64 BE → user
-//! 4 → nothing: Sentinel has clients                      6 | id, u64 BE → nothing: it has subscriptions
+//! 0, 1 or 2 (a `SubscriptionKind`) | name → the number of subscribers, u64 LE
+//! 3 | client id, u64 BE → "address name"        4                     → nothing: Sentinel has clients
+//! 5 | client id, u64 BE → user                  6 | client id, u64 BE → nothing: the client has subscriptions
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +21,9 @@ use torc_redis::glob;
 
 use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::mutex::lock;
-use crate::resp::pubsub::channels::{Kind, NAME_BYTES_MAX, pattern_steps};
+use crate::resp::pubsub::channels::{NAME_BYTES_MAX, SubscriptionKind, pattern_steps};
 
-const PATTERN: u8 = Kind::Pattern as u8;
+const PATTERN: u8 = SubscriptionKind::Pattern as u8;
 const CLIENT: u8 = 3;
 const SENTINEL: u8 = 4;
 const USER: u8 = 5;
@@ -34,7 +35,7 @@ const VALUE_BYTES_MAX: usize = 2 * NAME_BYTES_MAX;
 
 /// Shared by all threads of a node.
 #[derive(Debug)]
-pub struct Roster {
+pub struct SubscriptionRegistry {
     own: Mutex<Unsent>,
     others: Mutex<Others>,
     has_sentinel_clients: AtomicBool,
@@ -60,7 +61,7 @@ struct Others {
     bytes_max: usize,
 }
 
-impl Roster {
+impl SubscriptionRegistry {
     /// A roster whose peers' tables may hold `bytes_max`.
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
@@ -129,7 +130,7 @@ impl Roster {
     }
 
     /// Sets the number of a name's subscribers at this node.
-    pub(crate) fn note_subscribers(&self, kind: Kind, name: &[u8], count: usize) {
+    pub(crate) fn note_subscribers(&self, kind: SubscriptionKind, name: &[u8], count: usize) {
         let value = (count > 0).then(|| Bytes::copy_from_slice(&(count as u64).to_le_bytes()));
         self.change(key(kind as u8, name), value);
     }
@@ -200,7 +201,7 @@ impl Roster {
     }
 
     /// How many subscribers a name has at the other nodes.
-    pub(crate) fn subscribers(&self, kind: Kind, name: &[u8]) -> usize {
+    pub(crate) fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> usize {
         let others = lock(&self.others);
         if others.sums.is_empty() {
             return 0;
@@ -217,7 +218,7 @@ impl Roster {
     }
 
     /// The names that have subscribers at the other nodes, in order.
-    pub(crate) fn names(&self, kind: Kind) -> Vec<Bytes> {
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> Vec<Bytes> {
         let others = lock(&self.others);
         tagged(&others.sums, kind as u8)
             .map(|(key, _)| key.slice(1..))
@@ -320,7 +321,7 @@ mod tests {
 
     use super::*;
 
-    fn pass_on(from: &Roster, node: u32, to: &Roster) -> bool {
+    fn pass_on(from: &SubscriptionRegistry, node: u32, to: &SubscriptionRegistry) -> bool {
         let Poll::Ready(changes) = from.poll_changes(&Context::from_waker(Waker::noop())) else {
             panic!("nothing has changed")
         };
@@ -342,33 +343,36 @@ mod tests {
 
     #[test]
     fn counts_of_peers_add_up_and_go_with_their_node() {
-        let [own, second, third] = [(); 3].map(|()| Roster::new(1 << 20));
-        second.note_subscribers(Kind::Channel, b"room", 2);
-        second.note_subscribers(Kind::Pattern, b"r*", 1);
+        let [own, second, third] = [(); 3].map(|()| SubscriptionRegistry::new(1 << 20));
+        second.note_subscribers(SubscriptionKind::Channel, b"room", 2);
+        second.note_subscribers(SubscriptionKind::Pattern, b"r*", 1);
         second.note_client(7, "10.0.0.1:5", "worker");
-        third.note_subscribers(Kind::Channel, b"room", 1);
+        third.note_subscribers(SubscriptionKind::Channel, b"room", 1);
         third.note_sentinel_client();
         assert!(pass_on(&second, 2, &own) && pass_on(&third, 3, &own));
         assert_eq!(
-            [Kind::Channel, Kind::Shard].map(|kind| own.subscribers(kind, b"room")),
+            [SubscriptionKind::Channel, SubscriptionKind::Shard].map(|kind| own.subscribers(kind, b"room")),
             [3, 0]
         );
         assert_eq!([b"room", b"hall"].map(|channel| own.matching(channel, &mut 0)), [1, 0]);
         assert_eq!(own.clients(), [(7, "10.0.0.1:5".into(), "worker".into())]);
         own.on_update(reset(2));
-        assert_eq!((own.subscribers(Kind::Channel, b"room"), own.clients().len()), (1, 0));
+        assert_eq!(
+            (own.subscribers(SubscriptionKind::Channel, b"room"), own.clients().len()),
+            (1, 0)
+        );
         own.on_update(reset(3));
         assert_eq!((own.bytes(), own.has_sentinel_clients()), (0, true));
     }
 
     #[test]
     fn what_exceeds_the_limit_is_reported() {
-        let (own, peer) = (Roster::new(3 * ENTRY_BYTES), Roster::new(0));
+        let (own, peer) = (SubscriptionRegistry::new(3 * ENTRY_BYTES), SubscriptionRegistry::new(0));
         [b"a", b"b", b"c"]
             .iter()
-            .for_each(|name| peer.note_subscribers(Kind::Channel, *name, 1));
+            .for_each(|name| peer.note_subscribers(SubscriptionKind::Channel, *name, 1));
         assert!(!pass_on(&peer, 2, &own));
-        assert_eq!(own.names(Kind::Channel), ["a", "b"]);
+        assert_eq!(own.names(SubscriptionKind::Channel), ["a", "b"]);
     }
 
     proptest! {
@@ -377,13 +381,13 @@ mod tests {
             changes in vec((vec(0_u8..6, 0..10),
                 proptest::option::of(vec(prop_oneof![0_u8..3, 9_u8..12, 32_u8..35], 0..10))), 0..200),
         ) {
-            let roster = Roster::new(1 << 20);
+            let registry = SubscriptionRegistry::new(1 << 20);
             let changes = changes.into_iter().map(|(key, value)| (key.into(), value.map(Bytes::from))).collect();
-            roster.on_update(Update { changes, ..reset(2) });
-            prop_assert!(roster.clients().iter().all(|(_, address, name)| ![address.as_str(),
+            registry.on_update(Update { changes, ..reset(2) });
+            prop_assert!(registry.clients().iter().all(|(_, address, name)| ![address.as_str(),
                 name].concat().contains([' ', '\n'])));
-            roster.on_update(reset(2));
-            prop_assert_eq!((roster.bytes(), lock(&roster.others).patterns_steps), (0, 0));
+            registry.on_update(reset(2));
+            prop_assert_eq!((registry.bytes(), lock(&registry.others).patterns_steps), (0, 0));
         }
     }
 }

@@ -8,7 +8,7 @@ use std::task::Waker;
 use bytes::Bytes;
 use torc_core::access::{Need, Rights, allows};
 
-use crate::resp::pubsub::channels::{Channels, Kind, MESSAGE_BYTES, UNREAD_BYTES_MAX, held_by};
+use crate::resp::pubsub::channels::{Channels, MESSAGE_BYTES, SubscriptionKind, UNREAD_BYTES_MAX, held_by};
 use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
@@ -47,7 +47,7 @@ impl Drop for Content {
 /// A message for the subscribers of one name.
 #[derive(Debug)]
 pub(super) struct Message {
-    pub kind: Kind,
+    pub kind: SubscriptionKind,
     /// What they have subscribed to.
     pub name: Bytes,
     pub content: Arc<Content>,
@@ -179,7 +179,7 @@ impl Subscriber {
     }
 
     /// What it has subscribed to.
-    pub(crate) fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Bytes> {
         &self.names[kind as usize]
     }
 
@@ -196,8 +196,11 @@ impl Subscriber {
             waiting.messages.retain(|message| message.is_for(rights));
             waiting.bytes = waiting.messages.iter().map(|message| message.weight()).sum();
         }
-        let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
-        let patterns = self.names(Kind::Pattern).iter();
+        let channels = self
+            .names(SubscriptionKind::Channel)
+            .iter()
+            .chain(self.names(SubscriptionKind::Shard));
+        let patterns = self.names(SubscriptionKind::Pattern).iter();
         let patterns = patterns.map(|pattern| need_of_pattern(pattern, &self.channels.roster));
         let mut needs = channels.map(|channel| need_of_channel(channel)).chain(patterns);
         needs.all(|need| allows(rights, need).is_ok())
@@ -222,7 +225,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// BUSY: the node has too many.
-    pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) -> Result<bool, Refused> {
+    pub(crate) fn add(&mut self, kind: SubscriptionKind, name: &[u8]) -> Result<bool, Refused> {
         if self.names(kind).contains(name) {
             return Ok(false);
         }
@@ -233,7 +236,7 @@ impl Subscriber {
     }
 
     /// Unsubscribes.
-    pub(crate) fn remove(&mut self, kind: Kind, name: &[u8]) {
+    pub(crate) fn remove(&mut self, kind: SubscriptionKind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
             self.channels.remove(kind, name, self.id);
             self.bytes -= held_by(name);
@@ -258,9 +261,9 @@ impl Subscriber {
             let Message { kind, name, content } = &*message;
             let Content { channel, text, .. } = &**content;
             let words: &[&[u8]] = match kind {
-                Kind::Channel => &[b"message", channel, text],
-                Kind::Pattern => &[b"pmessage", name, channel, text],
-                Kind::Shard => &[b"smessage", channel, text],
+                SubscriptionKind::Channel => &[b"message", channel, text],
+                SubscriptionKind::Pattern => &[b"pmessage", name, channel, text],
+                SubscriptionKind::Shard => &[b"smessage", channel, text],
             };
             writer.push(words.len());
             for word in words {
@@ -274,7 +277,11 @@ impl Subscriber {
 impl Drop for Subscriber {
     fn drop(&mut self) {
         self.channels.roster.note_subscriber(self.id, false);
-        for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
+        for kind in [
+            SubscriptionKind::Channel,
+            SubscriptionKind::Pattern,
+            SubscriptionKind::Shard,
+        ] {
             for name in self.names(kind) {
                 self.channels.remove(kind, name, self.id);
             }

@@ -11,14 +11,14 @@ use crate::resp::wire::refused::Refused;
 
 /// How a connection has chosen its bucket.
 #[derive(Debug)]
-pub(crate) enum Choice {
+pub(crate) enum BucketChoice {
     /// By SELECT. If an operator gives the number to another bucket, the connection follows.
     Database(u64),
     /// By TORC.USE.
     Named(String),
 }
 
-impl Choice {
+impl BucketChoice {
     const OUT_OF_RANGE: &str = "ERR DB index is out of range";
 
     /// The choice of `SELECT index`.

@@ -19,7 +19,7 @@ use crate::resp::host::Host;
 use crate::resp::mailbox::Mailbox;
 use crate::resp::pubsub::channels::Channels;
 use crate::resp::pubsub::subscriber::Subscriber;
-use crate::resp::session::choice::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::session::counts::DoneRequests;
 use crate::resp::session::shared::Shared;
 use crate::resp::session::transaction::Transaction;
@@ -71,10 +71,10 @@ pub(crate) struct Session {
     /// What it has published for subscribers that were behind, since it last waited for them.
     pub lead_bytes: usize,
     /// What it has sent as a stranger.
-    pub stranger_bytes: usize,
+    pub unauthenticated_bytes: usize,
     /// How many it has shown in a row.
     pub wrong_keys: u8,
-    choice: Choice,
+    choice: BucketChoice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
 }
@@ -117,9 +117,9 @@ impl Session {
             subscriber: None,
             steps: 0,
             lead_bytes: 0,
-            stranger_bytes: 0,
+            unauthenticated_bytes: 0,
             wrong_keys: 0,
-            choice: Choice::Database(0),
+            choice: BucketChoice::Database(0),
             bucket: None,
         }
     }
@@ -138,22 +138,22 @@ impl Session {
     ///
     /// # Errors
     /// There is no such bucket.
-    pub(crate) fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
+    pub(crate) fn choose(&mut self, choice: BucketChoice, catalog: &Catalog) -> Result<(), Refused> {
         choice.check(catalog)?;
         self.keep_to(choice);
         Ok(())
     }
 
     /// Chooses a bucket that need not exist yet.
-    pub(crate) fn keep_to(&mut self, choice: Choice) {
+    pub(crate) fn keep_to(&mut self, choice: BucketChoice) {
         (self.choice, self.bucket) = (choice, None);
     }
 
     /// The number of its database; 0 for a bucket that was chosen by name.
     pub(crate) fn database(&self) -> u64 {
         match self.choice {
-            Choice::Database(number) => number,
-            Choice::Named(_) => 0,
+            BucketChoice::Database(number) => number,
+            BucketChoice::Named(_) => 0,
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torc_core::model::bucket::Catalog;
 
-use crate::resp::session::choice::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::wire::args::OwnedArgs;
 
 /// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
@@ -32,12 +32,12 @@ pub(crate) struct Checked {
     /// As it was at MULTI.
     pub catalog: Arc<Catalog>,
     /// What the last SELECT or TORC.USE among them will choose.
-    pub choice: Option<Choice>,
+    pub choice: Option<BucketChoice>,
 }
 
 impl Transaction {
     /// The bucket of its next command, if that is not the connection's.
-    pub(crate) fn choice(&self) -> Option<&Choice> {
+    pub(crate) fn choice(&self) -> Option<&BucketChoice> {
         self.checked.as_ref()?.choice.as_ref()
     }
 

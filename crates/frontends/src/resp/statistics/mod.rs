@@ -14,7 +14,7 @@ use torc_redis::Reply;
 
 use crate::resp::mutex::lock;
 use crate::resp::table::{COMMANDS, CommandSpec, READ};
-pub(crate) use slow_log::{SlowCommand, SlowLog};
+pub(crate) use slow_log::{SlowCommand, SlowLog, Spike};
 
 /// Bucket n of a histogram counts times of up to 2^n microseconds.
 const BUCKETS: usize = 26;
@@ -53,17 +53,27 @@ pub(crate) struct Counts {
     pub failed: AtomicU64,
 }
 
+/// One step of a cumulative histogram: this many calls took at most `bound_us`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HistogramStep {
+    pub bound_us: u64,
+    pub calls: u64,
+}
+
 impl Counts {
     pub(crate) fn calls(&self) -> u64 {
         self.histogram.iter().map(|count| count.load(Relaxed)).sum()
     }
 
     /// For each bucket with calls: its bound, and the calls up to that.
-    pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
+    pub(crate) fn cumulative(&self) -> Vec<HistogramStep> {
         let (counts, mut sum) = (self.histogram.iter().map(|count| count.load(Relaxed)), 0);
         let add = |(bucket, count): (usize, u64)| {
             sum += count;
-            (count > 0).then_some((1 << bucket, sum))
+            (count > 0).then_some(HistogramStep {
+                bound_us: 1 << bucket,
+                calls: sum,
+            })
         };
         counts.enumerate().filter_map(add).collect()
     }
@@ -137,19 +147,25 @@ impl Statistics {
 pub(crate) enum ReplyKind<'a> {
     Error(&'a [u8]),
     /// How many values it has found, and how many it has not.
-    Found(u64, u64),
+    Found {
+        hits: u64,
+        misses: u64,
+    },
 }
 
 impl<'a> ReplyKind<'a> {
-    const HIT: Self = Self::Found(1, 0);
-    const MISS: Self = Self::Found(0, 1);
+    const HIT: Self = Self::Found { hits: 1, misses: 0 };
+    const MISS: Self = Self::Found { hits: 0, misses: 1 };
 
     pub(crate) fn of_reply(spec: &CommandSpec, reply: &'a Reply) -> Self {
         match reply {
             Reply::Error(line) => Self::Error(line),
             Reply::Array(values) if spec.name == "mget" => {
                 let misses = values.iter().filter(|value| **value == Reply::Nil).count();
-                Self::Found((values.len() - misses) as u64, misses as u64)
+                Self::Found {
+                    hits: (values.len() - misses) as u64,
+                    misses: misses as u64,
+                }
             }
             Reply::Nil | Reply::NilArray | Reply::Integer(0 | -2) => Self::MISS,
             Reply::Array(items) | Reply::Set(items) if items.is_empty() => Self::MISS,
@@ -180,15 +196,20 @@ impl<'a> ReplyKind<'a> {
                 .get(end + 2 + length.map_or(0, |length| length + 2)..)
                 .unwrap_or_default();
         }
-        Self::Found(hits, lines.saturating_sub(1 + hits))
+        Self::Found {
+            hits,
+            misses: lines.saturating_sub(1 + hits),
+        }
     }
 }
 
 /// A connection's last commands, while they are alike. Threads would slow one another if each command were added.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// The command's number, and the time that each took.
-    run: (u16, u64),
+    /// The command's number in the command table.
+    number: u16,
+    /// The time that each of the calls took.
+    time_us: u64,
     calls: u64,
     hits: u64,
     misses: u64,
@@ -197,16 +218,17 @@ pub(crate) struct Tally {
 impl Tally {
     #[inline]
     pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, kind: ReplyKind<'_>) {
-        if self.run != (spec.number, time_us) {
+        if self.number != spec.number || self.time_us != time_us {
             self.flush(statistics);
-            self.run = (spec.number, time_us);
+            self.number = spec.number;
+            self.time_us = time_us;
         }
         self.calls += 1;
         match kind {
-            ReplyKind::Found(hits, misses) if spec.has(READ) && spec.keys.0 > 0 => {
+            ReplyKind::Found { hits, misses } if spec.has(READ) && spec.keys.0 > 0 => {
                 (self.hits, self.misses) = (self.hits + hits, self.misses + misses)
             }
-            ReplyKind::Found(..) => {}
+            ReplyKind::Found { .. } => {}
             ReplyKind::Error(line) => {
                 statistics.of(spec).failed.fetch_add(1, Relaxed);
                 statistics.note_error(line);
@@ -216,7 +238,8 @@ impl Tally {
 
     pub(crate) fn flush(&mut self, statistics: &Statistics) {
         let Self {
-            run: (number, time_us),
+            number,
+            time_us,
             calls,
             hits,
             misses,

@@ -29,8 +29,16 @@ pub(crate) struct Kept {
     pub commands: VecDeque<(u64, SlowCommand)>,
     next_id: u64,
     /// Seconds since 1970 and milliseconds, the oldest first.
-    pub spikes: VecDeque<(u64, u64)>,
+    pub spikes: VecDeque<Spike>,
     pub spike_ms_max: u64,
+}
+
+/// The time of the slowest command in one second.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Spike {
+    /// Seconds since 1970.
+    pub at_seconds: u64,
+    pub time_ms: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -96,9 +104,12 @@ impl SlowLog {
         if self.is_spike(command.time_us) {
             let before = kept
                 .spikes
-                .pop_back_if(|last| last.0 == second)
-                .map_or(0, |last| last.1);
-            kept.spikes.push_back((second, ms.max(before)));
+                .pop_back_if(|last| last.at_seconds == second)
+                .map_or(0, |last| last.time_ms);
+            kept.spikes.push_back(Spike {
+                at_seconds: second,
+                time_ms: ms.max(before),
+            });
             kept.spikes.drain(..kept.spikes.len().saturating_sub(SPIKES_MAX));
             kept.spike_ms_max = kept.spike_ms_max.max(ms);
         }

@@ -14,7 +14,7 @@ use crate::resp::table::needs::Needs::{
 
 /// Longest command name.
 const NAME_BYTES_MAX: usize = 32;
-const SLOTS: usize = 1_024;
+const INDEX_ENTRIES: usize = 1_024;
 
 /// Changes data.
 pub(crate) const WRITE: u32 = flags::WRITE as u32;
@@ -229,30 +229,30 @@ pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
         .collect()
 });
 
-type Index = [Option<&'static CommandSpec>; SLOTS];
+type Index = [Option<&'static CommandSpec>; INDEX_ENTRIES];
 
 /// The command of this name, in any case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     static INDEX: LazyLock<Index> = LazyLock::new(|| {
-        let mut index = [None; SLOTS];
+        let mut index = [None; INDEX_ENTRIES];
         for spec in COMMANDS.iter() {
-            index[slot(&index, spec.name.as_bytes())] = Some(spec);
+            index[position(&index, spec.name.as_bytes())] = Some(spec);
         }
         index
     });
     let index = &*INDEX;
-    index[slot(index, name)]
+    index[position(index, name)]
 }
 
 /// The slot that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
-fn slot(index: &Index, name: &[u8]) -> usize {
+fn position(index: &Index, name: &[u8]) -> usize {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(byte | 0x20)).wrapping_mul(0x0100_0193);
     let hash = name.iter().take(NAME_BYTES_MAX).fold(0, mix);
-    let mut slot = ((hash >> 15) ^ hash) as usize % SLOTS;
-    while index[slot].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
-        slot = (slot + 1) % SLOTS;
+    let mut position = ((hash >> 15) ^ hash) as usize % INDEX_ENTRIES;
+    while index[position].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
+        position = (position + 1) % INDEX_ENTRIES;
     }
-    slot
+    position
 }
 
 #[cfg(test)]

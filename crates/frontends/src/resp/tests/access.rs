@@ -39,7 +39,7 @@ fn last_job(client: &Client) -> Job {
 }
 
 #[test]
-fn a_stranger_learns_nothing_and_none_of_its_words_come_back() {
+fn an_unauthenticated_client_learns_nothing_and_none_of_its_words_come_back() {
     keyless(Rights::Stranger).script(
         "AUHT secret => -NOAUTH Authentication required.
          GET => -NOAUTH Authentication required.
@@ -57,7 +57,7 @@ fn a_stranger_learns_nothing_and_none_of_its_words_come_back() {
 }
 
 #[test]
-fn a_stranger_is_closed_after_sixteen_kibibytes_of_whatever_kind() {
+fn an_unauthenticated_client_is_closed_after_sixteen_kibibytes_of_whatever_kind() {
     let long = command(&[b"AUTH", &[b'x'; 17_000]]);
     let inputs: [&[u8]; 6] = [
         &long,

@@ -21,7 +21,7 @@ use torc_core::protocol::effect::{Effect, Input, Outbox};
 use crate::resp::connection::Connection;
 use crate::resp::host::discovery::Discovery;
 use crate::resp::host::hash_cursors::HashCursors;
-use crate::resp::host::request::Errand;
+use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::host::{Host, ServerFacts, Ticket};
 
@@ -51,7 +51,7 @@ pub(crate) struct World {
     pub identity: Identity,
     /// Command and bucket of each line of the audit log.
     pub audited: Vec<String>,
-    pub errands: Vec<(Ticket, Errand)>,
+    pub host_requests: Vec<(Ticket, HostRequest)>,
 }
 
 impl World {
@@ -89,7 +89,7 @@ impl World {
             has_old_member: false,
             identity: Identity::keyless(Rights::Open),
             audited: Vec::new(),
-            errands: Vec::new(),
+            host_requests: Vec::new(),
             waiting: VecDeque::new(),
             outcomes: BTreeMap::new(),
             next_request: 0,
@@ -225,8 +225,8 @@ impl AtHand for InMemory<'_> {
 }
 
 impl Host for World {
-    fn send(&mut self, ticket: Ticket, errand: Errand) {
-        self.errands.push((ticket, errand));
+    fn send(&mut self, ticket: Ticket, request: HostRequest) {
+        self.host_requests.push((ticket, request));
     }
 
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {

@@ -7,7 +7,7 @@ use super::node::Client;
 use torc_core::access::Rights;
 
 use crate::resp::connection::Connection;
-use crate::resp::pubsub::channels::{Channels, Kind};
+use crate::resp::pubsub::channels::{Channels, SubscriptionKind};
 use crate::resp::pubsub::subscriber::Subscriber;
 
 fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
@@ -88,9 +88,9 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
 
     // Each of these messages may take long, so other clients have their turn in between.
     speaker.give(format!("PUBLISH {:0100} m\r\n", 0).repeat(2).as_bytes());
-    for goes_on in [true, false] {
+    for continues in [true, false] {
         assert_eq!(speaker.taken(), ":0\r\n");
-        assert_eq!(speaker.connection.can_go_on(), goes_on);
+        assert_eq!(speaker.connection.can_go_on(), continues);
         speaker.give(b"");
     }
 }
@@ -176,7 +176,7 @@ fn the_places_of_a_message_in_all_inboxes_count() {
     let channels = Arc::new(Channels::new(2 << 20));
     let stuck = (0..1_000).map(|id| {
         let mut subscriber = Subscriber::new(id, Arc::clone(&channels), Rights::Open);
-        assert!(subscriber.add(Kind::Channel, b"c").is_ok());
+        assert!(subscriber.add(SubscriptionKind::Channel, b"c").is_ok());
         subscriber
     });
     let stuck: Vec<_> = stuck.collect();

@@ -16,11 +16,11 @@ use crate::resp::connection::Connection;
 use crate::resp::host::{Host, Ticket};
 use crate::resp::pubsub::channels::Channels;
 use crate::resp::session::shared::Shared;
-use crate::resp::tracking::Source;
+use crate::resp::tracking::TrackedGroup;
 
 const STRONG: BucketId = BucketId(3);
 
-struct Caching(Client, Arc<Shared>, OnceCell<Source>);
+struct Caching(Client, Arc<Shared>, OnceCell<TrackedGroup>);
 
 impl Caching {
     fn new(options: &str) -> Self {
@@ -35,7 +35,7 @@ impl Caching {
     }
 
     /// The bucket's one group, which the first read has led to.
-    fn source(&self) -> Source {
+    fn source(&self) -> TrackedGroup {
         *self.2.get_or_init(
             || match self.1.tracker.poll_begun(&Context::from_waker(Waker::noop())) {
                 Poll::Ready(source) => source,
@@ -149,7 +149,7 @@ fn a_swap_of_databases_invalidates_all_and_closes_a_listener_even_if_it_is_undon
     let databases = [(0, "strong".into())].into();
     cluster
         .apply(2, cluster::Command::SetDatabases { expected: 1, databases })
-        .expect("it is sound");
+        .expect("it is valid");
     let usual = std::mem::replace(&mut caching.0.world.catalog, Arc::new(cluster.catalog()));
     caching.0.ask("GET k");
     caching.0.world.catalog = usual;

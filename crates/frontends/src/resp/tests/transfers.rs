@@ -46,7 +46,7 @@ fn migrate_deletes_only_what_the_other_server_has_taken() {
         client.ask("HELLO 3");
         client.script("MSET a 1 b 2 => +OK\nMIGRATE there 1 none 0 9 => +NOKEY");
         assert_eq!(client.ask("MIGRATE there 1 \"\" 0 9 KEYS a none b a"), "");
-        let (ticket, _) = client.world.errands.pop().expect("it connects");
+        let (ticket, _) = client.world.host_requests.pop().expect("it connects");
         client.connection.on_outcome(
             ticket,
             Outcome::Replies(Replies::of(&lines), Answered::default()),

@@ -15,7 +15,7 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 
 use crate::resp::mailbox::Mailbox;
-pub use tracker::Source;
+pub use tracker::TrackedGroup;
 pub(crate) use tracker::Tracker;
 
 /// The options of `CLIENT TRACKING ON`.

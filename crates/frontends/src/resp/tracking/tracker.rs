@@ -44,7 +44,7 @@ pub struct Tracker {
 
 /// A group that the driver calls again and again.
 #[derive(Clone, Copy, Debug)]
-pub struct Source {
+pub struct TrackedGroup {
     bucket: BucketId,
     /// Of its [`Followed`]. A bucket may be left and joined again while a call is under way.
     id: u64,
@@ -55,7 +55,7 @@ pub struct Source {
 struct State {
     buckets: BTreeMap<BucketId, Followed>,
     /// Groups for which the driver is to begin its calls.
-    begun: Vec<Source>,
+    begun: Vec<TrackedGroup>,
     waker: Option<Waker>,
 }
 
@@ -195,41 +195,41 @@ impl Tracker {
         {
             let (id, next) = (followed.id, followed.advance(0, changes_in(outcome, 0).as_ref()));
             for first_slot in [0].into_iter().chain(next) {
-                state.begin(Source { bucket, id, first_slot });
+                state.begin(TrackedGroup { bucket, id, first_slot });
             }
         }
     }
 
     /// The next group for which the driver must make calls, until [`Self::next_call`] gives none. One task waits.
-    pub fn poll_begun(&self, context: &Context<'_>) -> Poll<Source> {
+    pub fn poll_begun(&self, context: &Context<'_>) -> Poll<TrackedGroup> {
         let mut state = lock(&self.state);
         state.waker = Some(context.waker().clone());
         state.begun.pop().map_or(Poll::Pending, Poll::Ready)
     }
 
     /// `None` once the bucket has no tracking clients.
-    pub fn next_call(&self, source: Source) -> Option<Command> {
+    pub fn next_call(&self, tracked: TrackedGroup) -> Option<Command> {
         let mut state = lock(&self.state);
-        let followed = state.of(source)?;
+        let followed = state.of(tracked)?;
         if followed.members.is_empty() {
-            state.buckets.remove(&source.bucket);
+            state.buckets.remove(&tracked.bucket);
             return None;
         }
-        let cursor = followed.groups.get(&source.first_slot)?.cursor;
-        Some(call(source.bucket, source.first_slot, cursor))
+        let cursor = followed.groups.get(&tracked.first_slot)?.cursor;
+        Some(call(tracked.bucket, tracked.first_slot, cursor))
     }
 
     /// Takes its outcome. False if it has failed, and the next call should wait a little.
-    pub fn on_outcome(&self, source: Source, outcome: &Outcome, catalog: &Catalog) -> bool {
-        let mut changes = changes_in(outcome, source.first_slot);
+    pub fn on_outcome(&self, tracked: TrackedGroup, outcome: &Outcome, catalog: &Catalog) -> bool {
+        let mut changes = changes_in(outcome, tracked.first_slot);
         let mut state = lock(&self.state);
-        let Some(followed) = state.of(source) else {
+        let Some(followed) = state.of(tracked) else {
             return false;
         };
         let now = self.clock.fetch_add(1, SeqCst) + 1;
         let is_answered = changes.is_some();
         let is_remapped = std::mem::take(&mut followed.is_remapped) || followed.databases != *catalog.databases();
-        if is_remapped || catalog.bucket(source.bucket).is_none() {
+        if is_remapped || catalog.bucket(tracked.bucket).is_none() {
             // A client that only listens would never turn to its database's new bucket.
             let listeners = followed.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| _ = member.mailbox.order(ClientOrder::Kill));
@@ -239,9 +239,9 @@ impl Tracker {
             followed.invalidate_slots(SlotRange::ALL, now);
             changes.iter_mut().for_each(|changes| changes.keys = None);
         }
-        let next = followed.on_changes(source.first_slot, changes, now);
+        let next = followed.on_changes(tracked.first_slot, changes, now);
         if let Some(first_slot) = next {
-            state.begin(Source { first_slot, ..source });
+            state.begin(TrackedGroup { first_slot, ..tracked });
         }
         is_answered
     }
@@ -257,12 +257,12 @@ impl Tracker {
 }
 
 impl State {
-    fn of(&mut self, source: Source) -> Option<&mut Followed> {
-        (self.buckets.get_mut(&source.bucket)).filter(|followed| followed.id == source.id)
+    fn of(&mut self, tracked: TrackedGroup) -> Option<&mut Followed> {
+        (self.buckets.get_mut(&tracked.bucket)).filter(|followed| followed.id == tracked.id)
     }
 
-    fn begin(&mut self, source: Source) {
-        self.begun.push(source);
+    fn begin(&mut self, tracked: TrackedGroup) {
+        self.begun.push(tracked);
         self.waker.take().inspect(|waker| waker.wake_by_ref());
     }
 }

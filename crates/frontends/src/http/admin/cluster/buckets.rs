@@ -54,8 +54,8 @@ impl BucketChange {
             )));
         }
         // The pool's copies can be changed, but nobody creates it by its name.
-        let is_of_pool = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
-        if !Bucket::is_name(&name) && !is_of_pool {
+        let is_tables_bucket = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
+        if !Bucket::is_name(&name) && !is_tables_bucket {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
         }
         let settings: BucketSettings = object::read(&request.body, "the settings of a bucket")?;

@@ -22,8 +22,12 @@ impl Conditions {
         })
     }
 
-    pub(super) fn revisions(&self) -> (Revisions<'_>, Revisions<'_>) {
-        (Revisions(&self.if_match), Revisions(&self.if_none_match))
+    pub(super) fn if_match(&self) -> Revisions<'_> {
+        Revisions(&self.if_match)
+    }
+
+    pub(super) fn if_none_match(&self) -> Revisions<'_> {
+        Revisions(&self.if_none_match)
     }
 
     /// From the fields of an operation in a batch.

@@ -91,11 +91,10 @@ impl<'a> Access<'a> {
     }
 
     fn write(&self) -> kv::Write<'_> {
-        let (if_match, if_none_match) = self.conditions.revisions();
         kv::Write {
             key: &self.key,
-            if_match,
-            if_none_match,
+            if_match: self.conditions.if_match(),
+            if_none_match: self.conditions.if_none_match(),
             request_id: self.request_id,
         }
     }

@@ -149,7 +149,8 @@ pub(crate) fn push_result(awaited: &Awaited, outcome: Outcome, bytes_max: usize,
 }
 
 fn value(found: Found, bucket_revision: u64, wants_json: bool, conditions: &Conditions) -> HttpReply {
-    let (revision, (if_match, if_none_match)) = (found.revision, conditions.revisions());
+    let revision = found.revision;
+    let (if_match, if_none_match) = (conditions.if_match(), conditions.if_none_match());
     if !if_match.is_empty() && !if_match.contains(revision) {
         return unmet(revision);
     }
