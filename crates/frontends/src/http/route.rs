@@ -11,7 +11,7 @@ use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_B
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, KeysWant};
+use torc_core::model::command::KeysWant;
 use torc_core::model::outcome::{Cause, Failure};
 use torc_core::model::seal::Seals;
 use torc_core::protocol::work::{PaceChange, Work};

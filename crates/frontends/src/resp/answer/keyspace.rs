@@ -15,6 +15,7 @@ use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{KeysPage, Outcome};
+use torc_redis::RedisReplies as _;
 use torc_redis::{JobBuilder, Reply};
 
 use crate::resp::answer::turn::Turn;

@@ -23,7 +23,9 @@ use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ta
 use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
 use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::seal::Seal;
+use torc_redis::RedisReplies as _;
 
+use crate::resp::consistent::job::JobRun;
 use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;

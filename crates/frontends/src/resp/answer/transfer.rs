@@ -8,6 +8,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
+use torc_redis::RedisReplies as _;
 use torc_redis::{JobBuilder, Reply};
 
 use crate::resp::answer::turn::Turn;

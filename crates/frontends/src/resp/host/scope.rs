@@ -10,8 +10,6 @@ use torc_core::model::command::{
 };
 use torc_core::model::keyspace::{Update, Want};
 
-use crate::resp::host::scope::target;
-
 #[derive(Clone, Copy, Debug)]
 pub struct Scope {
     /// The connection's bucket.

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
+use crate::resp::commands::handlers::handler_of;
 use crate::resp::connection::Connection;
 use crate::resp::session::transaction::TRANSACTION_BYTES_MAX;
 use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
@@ -170,7 +171,7 @@ proptest! {
         // These wait for ever, or have no one reply in RESP2.
         let is_left_out = |spec: &CommandSpec| spec.has(BLOCKING) || spec.has(NO_MULTI) || matches!(spec.name,
             "quit" | "hello");
-        let is_there = |spec: &CommandSpec| database == 1 || spec.handler.is_some();
+        let is_there = |spec: &CommandSpec| database == 1 || handler_of(spec).is_some();
         let specs: Vec<_> = COMMANDS.iter().filter(|spec| is_there(spec) && !is_left_out(spec)).collect();
         for (index, words) in &commands {
             let spec = index.get(&specs);

@@ -12,7 +12,7 @@ use torc_core::model::quorum::QuorumSize;
 
 use crate::http::admin::cluster::refusals::obstacle_words;
 use crate::http::admin::cluster::{name_of, names_of, partitions};
-use crate::http::api::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
+use crate::http::api::{Blocked, ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 use crate::http::reply::problem::Problem;
 use crate::http::request::object;
 
@@ -116,8 +116,8 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
     {
         warnings.push(format!("{} was leaving, and stays now.", member.name));
     }
-    if let Some((what, advice)) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
-        warnings.push(format!("Some lost copies can't be replaced yet: {what}; {advice}."));
+    if let Some(Blocked { message, advice }) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
+        warnings.push(format!("Some lost copies can't be replaced yet: {message}; {advice}."));
     }
     if awaited > 0 {
         warnings.push(format!(

@@ -12,6 +12,7 @@ use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::node::Node;
 
 use crate::http::admin::cluster::{name_of, names_of, partitions};
+use crate::http::api::Blocked;
 use crate::http::reply::HttpReply;
 use crate::http::reply::problem::{Code, Problem};
 
@@ -28,8 +29,8 @@ impl Problem {
     /// 503, if the cluster group decides nothing now.
     #[must_use]
     pub fn of_group(cluster: &Cluster, survey: &Survey) -> Option<Self> {
-        let (what, advice) = group_words(cluster, survey)?;
-        Some(Self::new(Code::Unavailable, format!("{what}; {advice}")))
+        let Blocked { message, advice } = group_words(cluster, survey)?;
+        Some(Self::new(Code::Unavailable, format!("{message}; {advice}")))
     }
 
     /// Why a change request is not proposed.
@@ -53,8 +54,8 @@ impl Problem {
                 "{name} does not answer this node, but is not known to be dead; ask again later, or ask another node"
             )),
             Objection::Obstacle(obstacle) => {
-                let (what, advice) = obstacle_words(cluster, obstacle);
-                Self::change_refused(format!("{what}; {advice}"))
+                let Blocked { message, advice } = obstacle_words(cluster, obstacle);
+                Self::change_refused(format!("{message}; {advice}"))
             }
             Objection::Refused(refusal) => refusal.into(),
         }
@@ -94,23 +95,25 @@ impl From<access::Refusal> for Problem {
     }
 }
 
-/// What is in the way, and what to do.
-pub(super) type Words = (String, String);
+/// Pairs what is in the way with what to do about it.
+fn blocked(message: String, advice: String) -> Blocked {
+    Blocked { message, advice }
+}
 
-pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Words> {
+pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Blocked> {
     if survey.reaches_majority() {
         let what = "the cluster group finds no leader, so members and buckets can't change";
         let advice = "start all nodes, or if most voters have lost their disks: torc cluster rescue";
-        return survey.is_leaderless.then(|| (what.into(), advice.into()));
+        return survey.is_leaderless.then(|| blocked(what.into(), advice.into()));
     }
     let names = names_of(cluster, &survey.missing_voters).join(", ");
-    Some((
+    Some(blocked(
         format!("the cluster group has no majority without {names}, so members and buckets can't change"),
         format!("start {names}, or if that is impossible: torc cluster rescue"),
     ))
 }
 
-pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
+pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
     match obstacle {
         Obstacle::TooFewNodes { wanted, left } => {
             let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
@@ -125,7 +128,7 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
             };
             let names = Vec::from_iter(cluster.buckets().filter_map(name_if_meant)).join(", ");
             let copies = if wanted == 1 { "copy" } else { "copies" };
-            (
+            blocked(
                 format!("a bucket wants {wanted} {copies} ({names}), and the nodes that stay can hold {left}"),
                 "add nodes that can hold it, let fewer leave, or change its --n or --placement with `torc bucket set`"
                     .into(),
@@ -133,19 +136,19 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
         }
         Obstacle::Full { node, bytes, free } => {
             let (name, bytes, free) = (name_of(cluster, node), bytes.div_ceil(1 << 20), free >> 20);
-            (
+            blocked(
                 format!("{name} would have to take about {bytes} MiB, and its disk has room for {free} MiB"),
                 format!("free space on {name}, add nodes, or shift the shares with `torc cluster set-capacity`"),
             )
         }
         Obstacle::Away { node } => {
             let name = name_of(cluster, node);
-            (format!("{name} is to get copies, and is away"), bring_back(&name))
+            blocked(format!("{name} is to get copies, and is away"), bring_back(&name))
         }
     }
 }
 
-pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
+pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Blocked {
     let (what, advice) = match duty {
         Duty::Give => ("is to give them, and is away", bring_back(name)),
         Duty::Take => ("is to take them, and is away", bring_back(name)),
@@ -156,11 +159,11 @@ pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
             format!("free space on {name}, or: torc cluster abort"),
         ),
     };
-    (format!("{}: {name} {what}", partitions(count as usize)), advice)
+    blocked(format!("{}: {name} {what}", partitions(count as usize)), advice)
 }
 
-pub(super) fn vote_words(name: &str) -> Words {
-    (
+pub(super) fn vote_words(name: &str) -> Blocked {
+    blocked(
         format!("a leaver keeps its vote while {name} is away"),
         bring_back(name),
     )

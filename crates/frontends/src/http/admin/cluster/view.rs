@@ -100,9 +100,7 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
                 .map(|heir| vote_words(&name_of(cluster, heir))),
         );
     }
-    all.into_iter()
-        .map(|(message, advice)| Blocked { message, advice })
-        .collect()
+    all
 }
 
 impl NodeRow {
