@@ -6,7 +6,7 @@ use http::HeaderMap;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Try<'a> {
     pub invocation_id: &'a [u8],
-    /// From 1 on.
+    /// The attempt's number; the first is 1.
     pub number: u32,
 }
 

@@ -8,7 +8,8 @@ pub fn bucket_of(table: &str) -> String {
     format!("{TABLE_PREFIX}{table}")
 }
 
-/// Decides a request before any table is looked up, so a forbidden one answers the same whether it exists or not.
+/// Checks a request's grants before any table is looked up, so a forbidden table answers the same whether it exists or
+/// not.
 ///
 /// # Errors
 /// The first grant that is missing. A request that names no table still needs a key.

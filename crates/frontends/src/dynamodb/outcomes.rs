@@ -1,5 +1,5 @@
-//! A job's way to the core, and DynamoDB's errors for what becomes of it. SDKs retry `ThrottlingException` and 503,
-//! which have changed nothing, and 500, which may have.
+//! Turns a DynamoDB job into a command for the core, and the core's failures into DynamoDB's errors. SDKs retry
+//! `ThrottlingException` and 503, which have changed nothing, and 500, which may have.
 
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Call, Command, Options};
@@ -53,7 +53,7 @@ impl From<Refused> for Error {
     }
 }
 
-/// The command that runs a job in the pool.
+/// The command that runs a job in the tables' bucket.
 ///
 /// # Errors
 /// Some node has no tables yet, or the job is too large for one message.

@@ -33,9 +33,9 @@ pub struct Kind {
 /// Who makes findings of a kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Source {
-    /// Each node, of itself and its links.
+    /// Each node, about itself and its links.
     Node,
-    /// Each node too, but all find the same, so they share one alert.
+    /// Each node, about the cluster. All nodes find the same, so they share one alert.
     Cluster,
     /// The command line, when it is run.
     Doctor,
@@ -77,7 +77,7 @@ impl Kind {
 }
 
 impl Finding {
-    /// The same with a subject, under one of [`SUBJECT_LABELS`].
+    /// This finding with a subject, under one of [`SUBJECT_LABELS`].
     #[must_use]
     pub fn about(mut self, label: &str, value: impl Into<String>) -> Self {
         debug_assert!(SUBJECT_LABELS.contains(&label), "the metric shows only known labels");
@@ -85,7 +85,7 @@ impl Finding {
         self
     }
 
-    /// The same with a remedy that fits this case better than the table's.
+    /// This finding with a remedy that fits the case better than the table's.
     #[must_use]
     pub fn with_remedy(self, remedy: impl Into<String>) -> Self {
         let remedy = remedy.into();

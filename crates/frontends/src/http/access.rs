@@ -16,7 +16,7 @@ use crate::http::table::{Endpoint, PathMatch, find};
 /// What a client has sent to say who it is.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Credentials {
-    /// With Basic. It prints nothing either: people put keys there.
+    /// The user name of Basic authentication. It is kept secret too, because people put keys there.
     pub user: Option<Secret>,
     pub key: Secret,
 }
@@ -26,7 +26,7 @@ pub struct Credentials {
 pub enum Admitted {
     /// `/healthz` or `/readyz` of this node, which anybody may ask.
     Probe,
-    /// An administrative request or an export, which the audit log tells of.
+    /// An administrative request or an export, which goes into the audit log.
     Audited,
     Ordinary,
 }
@@ -34,7 +34,7 @@ pub enum Admitted {
 /// The credentials of a request; `None` if it has none.
 ///
 /// # Errors
-/// 401 if they can't be read. That never counts as having none.
+/// 401 if the header can't be read. That never counts as having no credentials.
 pub fn credentials(headers: &HeaderMap) -> Result<Option<Credentials>, Problem> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let Some(value) = values.next() else { return Ok(None) };
@@ -64,7 +64,7 @@ fn read_authorization(value: &[u8]) -> Option<Credentials> {
     Some(Credentials { user, key })
 }
 
-/// Decides a request by its first line, so that no body is read for a client that may not send it.
+/// Checks the client's grants from the request line alone, so that no body is read for a client that may not send it.
 ///
 /// # Errors
 /// 401 or 403. A path that leads nowhere needs a key too.
@@ -79,7 +79,7 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     let _: Permit = permit(endpoint, bucket, query, rights)?;
     Ok(match (endpoint, need(endpoint, "", query, rights)) {
         (_, Need::Nothing) => Admitted::Probe,
-        // An import is a request for every few records.
+        // Imports are not audited, because one import is a request for every few records.
         (Endpoint::ImportRecord | Endpoint::ImportRecords, _) => Admitted::Ordinary,
         (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
             Admitted::Audited
@@ -147,7 +147,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {
             Need::Admin
         }
-        // It writes to the target of backups.
+        // A checkup writes to the target of backups.
         E::Checkup => Need::Admin,
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,

@@ -1,6 +1,6 @@
 //! The HTTP API, version 1: a request's method, target, headers and body become a [`Route`], and an outcome becomes an
-//! [`HttpReply`]. No socket, no clock, no async. The routes, their parameters and the OpenAPI document all come from
-//! one table (`table/`).
+//! [`HttpReply`]. There is no socket, clock or async here. Start at `route.rs`: it finds the request in the route table
+//! (`table/`), which also yields the OpenAPI document, and hands it to `data/`, `admin/` or `watch/`.
 
 mod access;
 mod admin;

@@ -34,7 +34,8 @@ use crate::http::table::{Content, Endpoint, Operation, PathMatch, Resource, Tail
 use crate::http::watch::Watch;
 use crate::http::{access, openapi};
 
-/// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
+/// The most bytes of a body that has no other limit. An unexpected body is read and ignored, so that the connection
+/// stays usable.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
 
 /// What a request asks for.
@@ -46,17 +47,17 @@ pub enum Route {
     Node(NodeRequest),
     /// An operation of DynamoDB's API, by its name and its body.
     DynamoDb(String, Bytes),
-    /// `BucketsView::of`, with the tables that the pool lists.
+    /// `BucketsView::of`, with the DynamoDB tables that the tables' bucket lists.
     Buckets,
     /// The `BucketView` of a table or a global index, by its name as a bucket.
     Table(String),
     /// A stream of changes.
     Watch(Watch),
-    /// An answer at once.
+    /// A reply that is complete already.
     Answer(HttpReply),
 }
 
-/// What the shell answers by itself.
+/// A request that the server answers without a command for the core. Most variants name what builds their reply.
 #[derive(Clone, PartialEq, Debug)]
 pub enum NodeRequest {
     /// `BucketView::of`.
@@ -73,7 +74,7 @@ pub enum NodeRequest {
     Security(Box<SecurityRequest>),
     /// Something about backups.
     Backup(Box<BackupRequest>),
-    /// A GET of this target, at the member of this name.
+    /// Relays a GET of `target` to the member named `node`.
     Relay { node: String, target: String },
     /// `RingView::of`.
     Ring {
@@ -99,13 +100,13 @@ pub enum NodeRequest {
     Metrics,
     /// `inspect_context`.
     InspectContext(ClientContext),
-    /// How a kind of background work goes: `PaceView`.
+    /// Shows the pace of a kind of background work: `PaceView`.
     ShowPace(Work),
-    /// The same, changed first.
+    /// Changes the pace of a kind of background work, and shows it: `PaceView`.
     SetPace(Work, PaceChange),
     /// The faults in force; `Problem::no_such_path` without `--allow-faults`.
     ShowFaults,
-    /// Other faults; `Problem::no_such_path` without `--allow-faults`, whatever the body is.
+    /// Replaces the faults in force; `Problem::no_such_path` without `--allow-faults`, whatever the body is.
     SetFaults(Result<FaultSet, Problem>),
 }
 
@@ -149,7 +150,7 @@ pub fn route(
 #[must_use]
 pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
     match operation_of(method, target) {
-        // A bucket that isn't there is found out after a body of the default length at most.
+        // For a bucket that does not exist, at most the default length is read before the request is refused.
         Some((Endpoint::PutValue, bucket)) => {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }

@@ -2,7 +2,8 @@
 
 use bytes::BytesMut;
 
-/// Writes an error, which may be one of the Redis port. Clients know some of memcached's by their words.
+/// Writes an error, translating the Redis port's prefixes. Clients recognise some of memcached's errors by their exact
+/// text.
 pub(crate) fn write_error(out: &mut BytesMut, error: &str) {
     let front = match error.split(' ').next().unwrap_or_default() {
         "ERROR" | "CLIENT_ERROR" | "SERVER_ERROR" => "",

@@ -1,28 +1,28 @@
-//! memcached's framing: where a command ends, and how an error looks. The leader reads the rest of it
-//! (`torc_redis::memcached`).
+//! memcached's framing: where a command and its data end. The leader parses the rest (`torc_redis::memcached`).
 
 use bytes::{Buf, Bytes, BytesMut};
 use torc_redis::memcached::{number, words_of};
 
-/// A `get` of 10,000 usual keys fits.
+/// The longest command line. A `get` of 10,000 keys of usual length fits.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
     Incomplete,
-    /// A line without its end, and the data that belongs to it.
+    /// A command line without its line ending, and its data block.
     Command(Bytes, Bytes),
-    /// Its data is passed over.
+    /// A command whose data block has this many bytes, which is too many. The data is skipped.
     TooLarge(usize),
-    /// Nobody can tell where the next command begins, and a value might run as one.
+    /// A protocol error that ends the connection: the start of the next command is unknown, and a value might run as
+    /// one.
     Broken(String),
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Framer {
-    /// The input has no end of a line before this.
+    /// The input has no line ending before this offset.
     searched: usize,
-    /// What is left of data that is passed over.
+    /// How many more bytes of a refused command must be skipped.
     skipped: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Access control: what a command needs, given its words and its bucket, and Redis's errors for a client that lacks it.
+//! Access control: checks a command against the client's grants, and makes Redis's errors for a client that lacks one.
 //! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
 
 use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows};
@@ -13,7 +13,7 @@ use crate::resp::table::needs::Needs;
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 
-/// Some clients compare more than the prefix with Redis's.
+/// The error for an unauthenticated client. It is Redis's own text, because some clients compare more than the prefix.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
 
 /// True at an unsecured node.
@@ -21,12 +21,12 @@ pub(crate) fn is_open(host: &dyn Host) -> bool {
     matches!(host.identity().rights, Rights::Open)
 }
 
-/// True if the connection has what is needed. For lists and hints, which leave out the rest.
+/// True if the client has this right. For listings and advice, which silently leave out what the client may not see.
 pub(crate) fn has(host: &dyn Host, need: Need<'_>) -> bool {
     allows(&host.identity().rights, need).is_ok()
 }
 
-/// Decides a command, which has as many words as its arity promises.
+/// Checks a command against the client's rights. The caller has checked its arity.
 ///
 /// # Errors
 /// What the client lacks.
@@ -57,7 +57,7 @@ pub(crate) fn check(
     }
 }
 
-/// Tells the host of a refusal, and returns the client's error.
+/// Reports a denied command to the host, and returns the error for the client.
 #[cold]
 pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) -> Refused {
     host.on_denied(spec.name, denied);
@@ -74,7 +74,7 @@ pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) 
     }
 }
 
-/// Tells the host of a command that is about to run, if the audit log has a line for it.
+/// Reports a command that is about to run to the audit log, if this form of the command is audited.
 #[cold]
 pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut dyn Host) {
     let command = match spec.name {
@@ -88,10 +88,10 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
     host.audit(command, bucket);
 }
 
-/// What the leader must know of the client to run its script. The jobs of an unsecured node say nothing of it.
+/// The client's rights, which the leader needs to run its script. `None` at an unsecured node.
 ///
 /// # Errors
-/// A script would have to be held to some channels, and a leader may be too old for that.
+/// NOPERM, if the script must be restricted to some channels and a leader may be too old to enforce that.
 pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Refused> {
     if is_open(host) {
         return Ok(None);
@@ -115,7 +115,7 @@ fn channels_of(grant: &Grant) -> Option<String> {
     text.split_once(':').map(|(_, names)| names.to_owned())
 }
 
-/// The bucket of `TORC.USE bucket`.
+/// The bucket name in `TORC.USE bucket`.
 pub(crate) fn bucket_named_in(args: Args<'_>) -> String {
     args.shown(1)
 }

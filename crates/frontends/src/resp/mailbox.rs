@@ -1,7 +1,7 @@
 //! A connection's mailbox: what other connections and nodes tell it, apart from published messages. That is CLIENT
 //! KILL, CLIENT UNBLOCK, and the keys that its client must no longer cache.
 //!
-//! Between nodes an order is a line: `kill`, `timeout` or `error`, and the ids of clients.
+//! An order for clients of another node travels as one line: `kill`, `timeout` or `error`, then the clients' ids.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,30 +12,30 @@ use bytes::Bytes;
 
 use crate::resp::mutex::lock;
 
-/// Beyond this, the client is told to forget all keys.
+/// If a mailbox's pending invalidations take more bytes, they are replaced by one that invalidates all keys.
 const INVALID_BYTES_MAX: usize = 256 << 10;
 const KEY_BYTES: usize = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ClientOrder {
     Kill,
-    /// Its blocking command ends as if its time were over.
+    /// Ends the client's blocking command as if it had timed out.
     Timeout,
-    /// It ends with an error.
+    /// Ends the client's blocking command with an error.
     Error,
 }
 
 impl ClientOrder {
     const ALL: [(Self, &str); 3] = [(Self::Kill, "kill"), (Self::Timeout, "timeout"), (Self::Error, "error")];
 
-    /// The message that has other nodes carry it out.
+    /// The message that tells other nodes to apply this order to these clients.
     pub(crate) fn message(self, ids: &[u64]) -> String {
         ids.iter()
             .fold(Self::ALL[self as usize].1.to_owned(), |text, id| format!("{text} {id}"))
     }
 }
 
-/// Those of all connections, by id.
+/// The mailboxes of all connections of a node, by client id.
 #[derive(Debug, Default)]
 pub struct Mailboxes(Mutex<BTreeMap<u64, Arc<Mailbox>>>);
 
@@ -52,7 +52,7 @@ impl Mailboxes {
         lock(&self.0).get(&id).cloned()
     }
 
-    /// Takes another node's order. What it does not understand is passed over.
+    /// Applies an order from another node. Unknown orders and ids are ignored.
     pub fn on_message(&self, message: &[u8]) {
         let mut words = std::str::from_utf8(message).unwrap_or_default().split(' ');
         let name = words.next();
@@ -67,7 +67,7 @@ impl Mailboxes {
 
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
-    /// Its connection waits in a blocking command.
+    /// True while the connection waits in a blocking command.
     pub is_blocked: AtomicBool,
     has_order: AtomicBool,
     has_invalid: AtomicBool,
@@ -78,7 +78,7 @@ pub(crate) struct Mailbox {
 struct Mail {
     waker: Option<Waker>,
     order: Option<ClientOrder>,
-    /// The keys of each message; `None` for all keys.
+    /// Pending invalidations: the keys of each one, or `None` for all keys.
     invalid: Vec<Option<Vec<Bytes>>>,
     invalid_bytes: usize,
 }
@@ -88,7 +88,8 @@ impl Mailbox {
         lock(&self.mail).waker = Some(waker.clone());
     }
 
-    /// False if it is to be unblocked, and is not blocked.
+    /// Leaves an order for the connection. Returns false, and leaves nothing, if the order unblocks and the connection
+    /// is not blocked.
     pub(crate) fn order(&self, order: ClientOrder) -> bool {
         let is_due = order == ClientOrder::Kill || self.is_blocked.swap(false, Ordering::Relaxed);
         if is_due {

@@ -1,5 +1,5 @@
-//! Glob matching of names against a client's pattern. It can take the product of their lengths and can't pause, so its
-//! steps are bounded.
+//! Glob matching of names against a client's pattern. A match can take as many steps as the product of the two lengths
+//! and can't be paused, so the steps are bounded.
 
 use std::borrow::Cow;
 

@@ -1,5 +1,7 @@
-//! The Redis protocol, RESP2 and RESP3: bytes to commands, and outcomes to replies in request order. No socket, no
-//! clock, no async. The commands and their arities come from one table (`table.rs`).
+//! The Redis protocol, RESP2 and RESP3: bytes become commands, and outcomes become replies in request order. There is
+//! no socket, clock or async here. Start at `connection/`: it parses input (`wire/`), looks each command up (`table/`),
+//! and either batches it into a job for a consistent bucket (`consistent/`) or calls its handler (`commands/`), whose
+//! outcome `answer/` turns into a reply.
 
 mod access;
 mod answer;

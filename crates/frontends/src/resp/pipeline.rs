@@ -16,19 +16,18 @@ use crate::resp::wire::writer::Protocol;
 /// A command without a reply, or with one that is not yet sent.
 #[derive(Debug)]
 pub(crate) struct PendingCommand {
-    /// How far it is.
     pub state: PendingState,
-    /// What makes a reply of its outcome.
+    /// Turns the command's outcome into its reply.
     pub answer: Answer,
-    /// In which form.
+    /// The protocol version at the time of the command.
     pub protocol: Protocol,
-    /// What it holds in memory, as far as that is known.
+    /// The memory that the command holds, as far as that is known.
     pub bytes: usize,
-    /// What the reply may add to that.
+    /// How much the reply may add to `bytes`.
     pub length: ReplyLength,
-    /// More than one thing was asked of the core.
+    /// True if the command has taken more than one request to the core.
     pub is_in_parts: bool,
-    /// `None` for one that is counted already, or with its job.
+    /// `None` for a command that is counted already, or that is counted with its job.
     pub begun: Option<Begun>,
 }
 
@@ -38,10 +37,10 @@ pub(crate) struct Begun {
     pub spec: &'static CommandSpec,
     pub bucket: Option<BucketId>,
     pub since_us: u64,
-    /// Its first argument.
+    /// The command's first argument, for the slow log.
     pub key: Bytes,
     pub words: usize,
-    /// What it counts as among the node's requests, if it does.
+    /// The operation that it counts as in the node's metrics, if any.
     pub operation: Option<Operation>,
     /// How many later commands run together with it.
     pub joined: usize,
@@ -65,28 +64,28 @@ impl PendingCommand {
     }
 }
 
-/// How far a command is.
+/// The progress of a pending command.
 #[derive(Debug)]
 pub(crate) enum PendingState {
-    /// For its turn. `None`: the answer has its own job, or needs nothing of the core.
+    /// Waits for earlier commands. `None` if the answer has its own job, or needs nothing of the core.
     Waiting(Option<Box<Command>>),
-    /// For its outcome.
+    /// Waits for its outcome.
     Running,
-    /// For the replies before it.
+    /// Has its reply, and waits until the earlier replies are written.
     Done(Bytes),
 }
 
-/// What a command must not overtake.
+/// Which earlier commands a command must wait for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct OrderingKey(u64);
 
 impl OrderingKey {
-    /// Nothing: the command is done.
+    /// Waits for nothing: the command is done.
     pub(crate) const FREE: Self = Self(0);
-    /// Everything.
+    /// Waits for all earlier commands, and all later ones wait for it.
     pub(crate) const BARRIER: Self = Self(1);
 
-    /// What is under way on the same key. Two keys may share one order: then one waits without need, and nothing else.
+    /// Waits for earlier commands on the same key. Two keys may hash alike, which only makes one wait needlessly.
     pub(crate) fn of_key(bucket: BucketId, key: &[u8]) -> Self {
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut hash = (u64::from(bucket.0) ^ key.len() as u64).wrapping_mul(MULTIPLIER);
@@ -104,17 +103,17 @@ impl OrderingKey {
     }
 }
 
-/// The commands in order.
+/// A connection's pending commands, in arrival order.
 #[derive(Debug, Default)]
 pub(crate) struct PendingCommands {
     entries: VecDeque<PendingCommand>,
-    /// Beside `entries`, so that one look over a deep pipeline reads few cache lines.
+    /// The ordering key of each entry. They are kept apart, so that a search of a deep pipeline reads few cache lines.
     orders: VecDeque<OrderingKey>,
     /// The ticket of the front.
     first: u64,
-    /// Barriers that are not done.
+    /// How many barriers are not done.
     barriers: usize,
-    /// Those that have no reply yet, and may get a long one.
+    /// How many commands have no reply yet, and may get a long one.
     awaited: usize,
     bytes: usize,
 }
@@ -129,7 +128,7 @@ impl PendingCommands {
         self.entries.is_empty()
     }
 
-    /// What all of them hold.
+    /// The memory of all pending commands and their finished replies.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -139,12 +138,12 @@ impl PendingCommands {
         self.awaited
     }
 
-    /// The ticket that the next slot will have.
+    /// The ticket that the next command will get.
     pub(crate) fn next_ticket(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
 
-    /// True if a command of this order may start behind all that are here.
+    /// True if a new command with this ordering key may start at once.
     pub(crate) fn may_start(&self, order: OrderingKey) -> bool {
         if order == OrderingKey::BARRIER {
             return self.entries.is_empty();
@@ -161,7 +160,7 @@ impl PendingCommands {
         self.orders.push_back(order);
     }
 
-    /// Lets `join` add a command of so many bytes to the last one, if that has not started. True if it did.
+    /// Lets `join` merge a command of `bytes` bytes into the last one, if that has not started. Returns true if it did.
     pub(crate) fn join_last(&mut self, bytes: usize, join: impl FnOnce(&mut Command, &mut Answer) -> bool) -> bool {
         if let Some(entry) = self.entries.back_mut()
             && let PendingState::Waiting(Some(command)) = &mut entry.state
@@ -174,23 +173,23 @@ impl PendingCommands {
         false
     }
 
-    /// The slot with this ticket, counted from the front.
+    /// The index of the command with this ticket, counted from the front.
     pub(crate) fn index_of(&self, ticket: u64) -> Option<usize> {
         let index = usize::try_from(ticket.checked_sub(self.first)?).ok()?;
         (index < self.entries.len()).then_some(index)
     }
 
-    /// The ticket of a slot.
+    /// The ticket of the command at this index.
     pub(crate) fn ticket_of(&self, index: usize) -> u64 {
         self.first + index as u64
     }
 
-    /// The newest slot.
+    /// The newest command.
     pub(crate) fn last(&mut self) -> Option<&mut PendingCommand> {
         self.entries.back_mut()
     }
 
-    /// The oldest slot.
+    /// The oldest command.
     pub(crate) fn front(&self) -> Option<&PendingCommand> {
         self.entries.front()
     }
@@ -205,14 +204,14 @@ impl PendingCommands {
         (self.orders[0] == OrderingKey::BARRIER && matches!(entry.state, PendingState::Waiting(_))).then_some(entry)
     }
 
-    /// Replaces the bytes that the slot's command holds for its reply.
+    /// Changes the bytes that a command holds for its reply from `before` to `bytes`.
     pub(crate) fn hold(&mut self, index: usize, before: usize, bytes: usize) {
         let entry = &mut self.entries[index];
         entry.bytes = entry.bytes + bytes - before;
         self.bytes = self.bytes + bytes - before;
     }
 
-    /// The slot's command is done: what waited for it may go. Answers what it was.
+    /// Marks a command as done, so that those that waited for it may start. Returns its former ordering key.
     pub(crate) fn complete(&mut self, index: usize) -> OrderingKey {
         let order = std::mem::replace(&mut self.orders[index], OrderingKey::FREE);
         self.barriers -= usize::from(order == OrderingKey::BARRIER);
@@ -228,7 +227,7 @@ impl PendingCommands {
         entry.state = PendingState::Done(reply);
     }
 
-    /// Takes the front off, whose reply is sent.
+    /// Removes the front command, whose reply is written.
     pub(crate) fn pop(&mut self) -> Option<PendingCommand> {
         let entry = self.entries.pop_front()?;
         self.orders.pop_front();
@@ -249,7 +248,7 @@ impl PendingCommands {
         }
     }
 
-    /// The next command of this order from `from` on that waits for nothing else. A barrier ends the search.
+    /// The next command with this ordering key, from index `from` on, if it is waiting. A barrier ends the search.
     pub(crate) fn next_ready(&self, order: OrderingKey, from: usize) -> Option<usize> {
         for index in from..self.orders.len() {
             if self.orders[index] == OrderingKey::BARRIER {
@@ -277,7 +276,7 @@ impl PendingCommands {
         None
     }
 
-    /// True if a command of this order is among the first `count`.
+    /// True if one of the first `count` commands has this ordering key.
     fn is_under_way(&self, order: OrderingKey, count: usize) -> bool {
         let (front, back) = self.orders.as_slices();
         let in_front = count.min(front.len());
@@ -285,7 +284,7 @@ impl PendingCommands {
     }
 }
 
-/// In blocks without a branch inside, which the compiler turns into vector compares.
+/// Searches in blocks without a branch inside, which the compiler turns into vector compares.
 fn contains(orders: &[OrderingKey], order: OrderingKey) -> bool {
     let mut blocks = orders.chunks_exact(16);
     for block in &mut blocks {

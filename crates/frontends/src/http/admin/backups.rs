@@ -72,7 +72,7 @@ impl Restore {
 }
 
 impl BackupJob {
-    /// All that the cluster knows of, the newest first.
+    /// All backup jobs that the cluster knows of, the newest first.
     #[must_use]
     pub fn all(cluster: &Cluster, now: Wall) -> Vec<Self> {
         let backups = cluster.backups();
@@ -134,7 +134,8 @@ fn of_stage(job: &Job, stage: u8) -> impl Iterator<Item = &Task> {
     job.tasks.iter().filter(move |task| task.stage == stage)
 }
 
-/// A task without an estimate counts like the mean of those that have ended without one: they are equal ranges.
+/// The fraction of the work that is done. Tasks without an estimate cover equal ranges, so each is expected to be as
+/// large as the mean of those that have ended.
 fn share_done(tasks: &[&Task]) -> Option<f64> {
     let is_sample = |task: &&&Task| task.result.is_some() && task.progress.records_expected.is_none();
     let samples = Vec::from_iter(tasks.iter().filter(is_sample).map(|task| task.progress.records as f64));

@@ -37,7 +37,7 @@ pub enum SecurityRequest {
 /// A user's new key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct WantedKey {
-    /// Without one the node draws a key.
+    /// The key that the client has chosen. Without one, the node generates a key.
     pub password: Option<Secret>,
     pub is_sigv4: bool,
 }

@@ -1,5 +1,5 @@
-//! Request planning: turns data requests into commands, by looking up the bucket, decoding the key and reading the
-//! headers.
+//! HTTP requests to available buckets. Each becomes a command for the core, by looking up the bucket, decoding the key
+//! and reading the headers.
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -63,8 +63,8 @@ pub(crate) fn delete(bucket: &str, key: &str, query: Query, request: &Request<'_
     write(target, PutAction::Delete, context, options, seal, request)
 }
 
-/// What a delete replaces. In a siblings bucket a delete that has seen nothing would only add a tombstone beside the
-/// values: it must be asked for by name.
+/// The context of a delete. In a bucket that keeps siblings, a delete without a context would only add a tombstone
+/// beside the values, so the client must ask for that with `blind=true`.
 pub(crate) fn delete_context(
     bucket: &Bucket,
     context: Option<PutContext>,
@@ -182,7 +182,8 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
 
 /// Decodes a record that a client brings to an available bucket.
 pub(crate) fn imported_record(stored: &Bytes, bucket: &Bucket) -> Result<Record, Problem> {
-    // More than the core will take, so that it can say what is wrong with a record that is only a little too large.
+    // The limit is above the core's, so that the core can say what is wrong with a record that is only a little too
+    // large.
     let items_max = 2 * bucket.siblings_max as usize + 500;
     codec::read_within(stored, items_max).map_err(|error| {
         if Piece::decode(stored).is_some() {
@@ -200,8 +201,7 @@ pub(crate) fn imported_record(stored: &Bytes, bucket: &Bucket) -> Result<Record,
     })
 }
 
-/// The moment `seconds` from now: fixed here, once, so that every replica and every retry of the forward stores the
-/// same.
+/// The expiry `seconds` from now. It is fixed here, once, so that every replica and every retry stores the same time.
 pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
     Ttl::counted(seconds.saturating_mul(1_000), now)
 }

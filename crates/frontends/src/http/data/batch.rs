@@ -30,14 +30,14 @@ use crate::http::request::Request;
 use crate::http::request::headers::content_type_of;
 use crate::http::request::object::{self, Capped, NumberOrName, Object};
 
-/// What became of an operation before the core saw it.
+/// One operation of a batch, after planning.
 #[derive(Debug)]
 pub(crate) enum BatchEntry {
-    /// It was submitted. Its outcome follows, with a context under this seal.
+    /// Submitted to an available bucket. Contexts in its result carry this seal.
     Asked(Seal),
-    /// It was submitted to a consistent bucket.
+    /// Submitted to a consistent bucket.
     Called(Awaited),
-    /// It was refused.
+    /// Refused without reaching the core.
     Refused(Problem),
 }
 
@@ -145,7 +145,7 @@ fn has_lowest_urgency(request: &Request<'_>) -> bool {
     members.any(|member| member.trim_ascii() == b"u=7")
 }
 
-/// One result per slot. Values beyond `bytes_max` of reply are left out, and their results say so.
+/// Renders one result per operation. Values beyond `bytes_max` of reply are left out, and their results say so.
 pub(crate) fn reply(
     entries: Vec<BatchEntry>,
     outcomes: Vec<Outcome>,
@@ -248,7 +248,7 @@ pub(crate) fn push_status(status: StatusCode, out: &mut String) {
     json::push_number(u64::from(status.as_u16()), out);
 }
 
-/// The answers that count; closes the result.
+/// Appends how many replicas answered, and closes the result's JSON object.
 pub(crate) fn push_answered(answered: Answered, out: &mut String) {
     out.push_str(",\"answered\":");
     json::push_number(u64::from(answered.answered), out);

@@ -31,7 +31,7 @@ struct Body<'a> {
     items: Capped<Object<Item<'a>>, BATCH_ITEMS_MAX>,
 }
 
-/// As a page of an export has it.
+/// One record, in the form in which a page of an export has it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Item<'a> {
@@ -86,7 +86,7 @@ fn merge(brought: Vec<(Target, Bytes)>, bucket: &Bucket, options: Options) -> Re
     Ok(Command::Import(Import { records, options }))
 }
 
-/// In a split bucket the groups work side by side.
+/// The call that imports into a consistent bucket. The groups of a split bucket run it in parallel.
 fn call(brought: &[(Target, Bytes)], bucket: &Bucket, options: Options) -> Result<Command, Problem> {
     if brought.iter().any(|(target, _)| !target.sort.is_empty()) {
         return Err(no_sort_keys(bucket));

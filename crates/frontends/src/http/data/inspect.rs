@@ -19,7 +19,7 @@ use crate::http::reply::HttpReply;
 /// Longer values are shown only by their length: an inspection may show a hundred of them for each replica.
 const VALUE_BYTES_SHOWN_MAX: usize = 4_096;
 
-/// `GET /v1/inspect?context=…`: what it says, whoever made it.
+/// `GET /v1/inspect?context=…`: shows what a context token contains, without checking its seal.
 #[must_use]
 pub fn inspect_context(context: &ClientContext, nodes: &impl NodeNames) -> HttpReply {
     HttpReply::document(&match context {

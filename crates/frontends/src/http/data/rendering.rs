@@ -27,13 +27,11 @@ use crate::http::reply::{HttpReply, names};
 /// A command, and how its outcome is rendered.
 #[derive(Debug)]
 pub struct Planned {
-    /// For the core.
     pub command: Command,
-    /// For its outcome.
     pub rendering: Rendering,
 }
 
-/// What a client is waiting for.
+/// All that is needed to turn a command's outcome into its HTTP reply.
 #[derive(Debug)]
 pub struct Rendering {
     kind: Kind,
@@ -48,15 +46,15 @@ pub(crate) enum Kind {
         seal: Seal,
     },
     Written(Seal),
-    /// With the seal of the partition key.
+    /// A page of sort keys, with the seal of the partition key.
     SortKeys(Seal),
-    /// With that of the bucket.
+    /// A page of keys, with the seal of the bucket.
     Keys(Seal),
     Batch(Vec<BatchEntry>),
     /// Anything in a consistent bucket.
     Call(Awaited),
     Export,
-    /// So many records.
+    /// An import of this many records.
     Imported(usize),
     Inspect {
         bucket: Arc<Bucket>,
@@ -122,7 +120,7 @@ impl Rendering {
     }
 }
 
-/// A read's outcome is never unknown: it changed nothing.
+/// The error for a failure. A read's result is never reported as unknown, because a read changes nothing.
 fn failed(kind: &Kind, failure: Failure) -> Problem {
     let certainty = match kind {
         Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) | Kind::Imported(_) => failure.certainty,

@@ -35,7 +35,7 @@ fn date(days: u64) -> (u64, u64, u64) {
     (year, month, day)
 }
 
-/// The same as a string of its own.
+/// A time in RFC 3339, such as `2026-11-23T16:00:00.000Z`.
 #[must_use]
 pub fn rfc3339(at: Wall) -> String {
     let mut out = String::with_capacity(24);

@@ -21,17 +21,17 @@ use crate::http::reply::problem::{Code, Problem};
 pub(crate) mod names {
     use http::header::HeaderName;
 
-    /// What the client has seen of a key; given with answers, given back with puts.
+    /// The causal context of a key. Replies carry it, and the client sends it back with its next write.
     pub(crate) static TORC_CONTEXT: HeaderName = HeaderName::from_static("torc-context");
     /// `answered/n`.
     pub(crate) static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
-    /// `true` where fallbacks counted.
+    /// `true` if fallback nodes counted towards the quorum.
     pub(crate) static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");
     /// An import did not use the record.
     pub(crate) static TORC_SKIPPED: HeaderName = HeaderName::from_static("torc-skipped");
     /// When the value expires, RFC 3339.
     pub(crate) static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
-    /// The client's id of a put or delete, answered back.
+    /// The client's id for a put or delete, echoed in the reply.
     pub(crate) static TORC_REQUEST_ID: HeaderName = HeaderName::from_static("torc-request-id");
     /// The revision of a consistent bucket at a read.
     pub(crate) static TORC_REVISION: HeaderName = HeaderName::from_static("torc-revision");
@@ -39,7 +39,8 @@ pub(crate) mod names {
     pub(crate) static TORC_WARNING: HeaderName = HeaderName::from_static("torc-warning");
 }
 
-/// A browser shows a stored page, and gives it an origin of its own: no scripts, no forms, and no requests.
+/// The content security policy of stored values. A browser shows a stored page, but in an origin of its own, and
+/// without scripts, forms or requests.
 const VALUE_SANDBOX: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 
 /// `0/0`, `0/1` … `9/9`, three characters each: an answer's header costs no allocation.
@@ -55,7 +56,7 @@ const FRACTIONS: [u8; 300] = {
 };
 static FRACTIONS_TEXT: &[u8; 300] = &FRACTIONS;
 
-/// A whole answer.
+/// A complete HTTP response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpReply {
     pub status: StatusCode,
@@ -113,7 +114,7 @@ impl HttpReply {
         }
     }
 
-    /// This answer as `method` gets it: for HEAD the body's length is kept as a header and the body goes.
+    /// Adapts the reply to the request's method. For HEAD the body is dropped, and its length is kept as a header.
     #[must_use]
     pub fn for_method(mut self, method: &Method) -> Self {
         if method == Method::HEAD && !self.body.is_empty() {

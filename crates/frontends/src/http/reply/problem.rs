@@ -26,9 +26,9 @@ pub enum Code {
     Unauthenticated,
     /// The key's user lacks a grant.
     Forbidden,
-    /// Plain text from another machine.
+    /// The request came from another machine without TLS.
     TlsRequired,
-    /// A web page of another origin asks.
+    /// The request comes from a web page of another origin.
     ForeignOrigin,
     /// Nothing is there.
     NotFound,
@@ -36,7 +36,7 @@ pub enum Code {
     NoSuchBucket,
     /// No user has this name.
     NoSuchUser,
-    /// The path is there, the method is not.
+    /// The path exists, but does not take this method.
     MethodNotAllowed,
     /// The bucket's mode can't honour the request.
     WrongMode,
@@ -44,7 +44,7 @@ pub enum Code {
     TooManySiblings,
     /// A request id was used for two different requests.
     RequestIdReused,
-    /// Something was decided since the plan that a change names.
+    /// The cluster has changed since the plan that the request names.
     RingChanged,
     /// The cluster is in no state for this change.
     ChangeRefused,
@@ -175,13 +175,13 @@ pub struct Problem {
     pub message: String,
     /// Whether a write may still appear.
     pub certainty: Certainty,
-    /// Answers needed, and those that came over n (503, 504).
+    /// How many answers were needed, and how many of the n replicas gave one (503, 504).
     pub quorum: Option<(u8, Answered)>,
     /// The limit and what was given, where that is known (413 and other bounds).
     pub size: Option<(u64, Option<u64>)>,
     /// When to try again (429).
     pub retry_after_ms: Option<u32>,
-    /// The methods there are (405).
+    /// The methods that the path takes (405).
     pub allow: Option<String>,
 }
 
@@ -239,7 +239,7 @@ impl Problem {
         self
     }
 
-    /// The whole answer.
+    /// The HTTP response for this problem.
     #[must_use]
     pub fn reply(&self) -> HttpReply {
         let mut body = String::with_capacity(160);
@@ -406,7 +406,7 @@ pub(crate) fn value_too_large(limit: u64, actual: Option<u64>) -> Problem {
     .with_size(limit, actual)
 }
 
-/// 413 for an answer.
+/// 413 for a result that would be too long.
 pub(crate) fn result_too_large(limit: u64) -> Problem {
     Problem::new(
         Code::ResultTooLarge,

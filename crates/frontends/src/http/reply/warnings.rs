@@ -6,7 +6,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, HeaderValue};
 
 use crate::http::reply::{HttpReply, names};
 
-/// It goes into JSON unescaped.
+/// This text goes into JSON unescaped, so it must have no quotation mark or backslash.
 const RAW_PLUS: &str = "'+' in a query is a plus sign, not a space; write a space as %20, and a plus sign as %2B";
 const ENCODED_BODY: &str = "Content-Encoding is neither undone nor kept: the body is taken byte for byte";
 

@@ -9,7 +9,7 @@ use crate::http::encoding::json::OCTET_STREAM;
 use crate::http::reply::names;
 use crate::http::reply::problem::Problem;
 
-/// The one value of a header.
+/// The value of a header that may be given only once.
 pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a HeaderValue>, Problem> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
@@ -21,8 +21,8 @@ pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Opti
     Ok(first)
 }
 
-/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it
-/// knows is no preference.
+/// True if `Accept` is `application/json` alone, with or without a character set. A browser's or library's list of
+/// every type that it knows does not count as a preference.
 pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
     let is_json = |value: &HeaderValue| {

@@ -47,7 +47,7 @@ impl Request<'_> {
         bucket_of(name, self.catalog)
     }
 
-    /// The seal of contexts of a record.
+    /// The seal that binds a context token to this record.
     pub(crate) fn seal(&self, bucket: &Bucket, target: &Target) -> Seal {
         self.seals.of_key(&bucket.sealed_name(), &target.key).over(&target.sort)
     }

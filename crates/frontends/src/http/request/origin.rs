@@ -30,7 +30,7 @@ pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[
     }
     let is_foreign = match text("sec-fetch-site") {
         Some("same-origin" | "none") => false,
-        // Somebody follows a link: the page that shows it does not see the answer.
+        // A navigation is allowed: the page that has the link does not see the response.
         Some(_) => !(text("sec-fetch-mode") == Some("navigate") && matches!(*method, Method::GET | Method::HEAD)),
         None => headers
             .get(ORIGIN)

@@ -148,7 +148,7 @@ impl Parameter {
     }
 }
 
-/// `consistency` on available buckets.
+/// The parameter `consistency`, for available buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Consistency {
     /// One answer.
@@ -338,7 +338,7 @@ fn number(text: &str, max: u64) -> Option<u64> {
     (1..=max).contains(&number).then_some(number)
 }
 
-/// That of an empty bucket is 0.
+/// Parses a revision. It may be 0, which is the revision of an empty bucket.
 pub(crate) fn revision(text: &str) -> Option<u64> {
     number(text, i64::MAX as u64).or((text == "0").then_some(0))
 }

@@ -38,9 +38,9 @@ pub(crate) enum Endpoint {
     Batch,
     /// Takes a lock.
     AcquireLock,
-    /// Keeps it for longer.
+    /// Extends a lock.
     RenewLock,
-    /// Gives it back.
+    /// Releases a lock.
     ReleaseLock,
     /// An operation of DynamoDB's API.
     DynamoDb,
@@ -50,7 +50,7 @@ pub(crate) enum Endpoint {
     ExportRecords,
     /// A whole record in its stored form.
     ExportRecord,
-    /// The same, merged into what is there.
+    /// Merges a whole record into what is stored.
     ImportRecord,
     ImportRecords,
     /// What a context token says.
@@ -71,7 +71,7 @@ pub(crate) enum Endpoint {
     Plan,
     /// A change of the members.
     Change,
-    /// Calls it off.
+    /// Aborts a change of the members.
     Abort,
     /// What a rescue would remove.
     PlanRescue,
@@ -79,7 +79,7 @@ pub(crate) enum Endpoint {
     Rescue,
     /// Whether this node may stop.
     MayStop,
-    /// Whether all nodes of its machine may.
+    /// Whether all nodes of this node's machine may stop.
     MachineMayStop,
     /// All users.
     ListUsers,
@@ -89,13 +89,13 @@ pub(crate) enum Endpoint {
     DropUser,
     /// Another key for a user.
     AddKey,
-    /// Revokes one.
+    /// Revokes a user's key.
     RevokeKey,
     /// Gives or revokes grants.
     ChangeGrants,
     /// The certificate authorities for clients.
     ShowAuthorities,
-    /// Replaces them.
+    /// Replaces the certificate authorities.
     Rotate,
     /// Whether the members are ready to be secured.
     PlanSecure,
@@ -107,39 +107,39 @@ pub(crate) enum Endpoint {
     ShowBackup,
     /// Begins a backup.
     BeginBackup,
-    /// Calls the job off.
+    /// Cancels the running backup job.
     CancelBackup,
     /// The backups at the target.
     ListBackups,
-    /// Begins to verify one.
+    /// Begins to verify a backup.
     VerifyBackup,
     /// What a restore would do.
     PlanRestore,
-    /// Begins it.
+    /// Begins a restore.
     Restore,
     /// Where a key lives.
     Ring,
     /// Where every partition of a bucket lives.
     Partitions,
-    /// This node.
+    /// This node's status.
     Status,
-    /// Its requests, second by second.
+    /// This node's requests, second by second.
     Stats,
-    /// Its last slow requests.
+    /// This node's last slow requests.
     Slow,
-    /// Its check of its machine.
+    /// This node's check of its machine.
     Checkup,
     /// The pace of a kind of background work.
     ShowPace(Work),
-    /// Changes it.
+    /// Changes the pace of a kind of background work.
     SetPace(Work),
     /// The faults in force.
     ShowFaults,
-    /// Other faults.
+    /// Replaces the faults in force.
     SetFaults,
-    /// Alive.
+    /// Whether the process answers.
     Healthz,
-    /// Safe to rely on.
+    /// Whether this node's data can be relied on.
     Readyz,
     /// Prometheus text.
     Metrics,
@@ -148,7 +148,7 @@ pub(crate) enum Endpoint {
 }
 
 impl Endpoint {
-    /// Its `operationId`.
+    /// The endpoint's `operationId` in the OpenAPI document.
     #[must_use]
     pub(crate) fn id(self) -> &'static str {
         match self {
@@ -229,13 +229,12 @@ impl Endpoint {
 /// What follows the fixed part of a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Tail {
-    /// Nothing.
     Nothing,
     /// A bucket's name.
     Bucket,
     /// A bucket's name, `/`, and a key of any bytes, slashes included.
     BucketAndKey,
-    /// A user's name, and this.
+    /// A user's name, then this fixed suffix.
     User(&'static str),
     /// A user's name, `/keys/`, and the id of a key.
     UserAndKey,
@@ -246,34 +245,33 @@ pub(crate) enum Tail {
 /// A path and what can be asked of it.
 #[derive(Debug)]
 pub(crate) struct Resource {
-    /// The fixed part.
+    /// The fixed part of the path.
     pub prefix: &'static str,
-    /// What follows.
     pub tail: Tail,
-    /// By method. HEAD is answered wherever GET is.
+    /// One operation for each method. HEAD is answered wherever GET is.
     pub operations: &'static [Operation],
 }
 
 /// A header that a request may carry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RequestHeader {
-    /// What the client has seen.
+    /// The causal context that the client has read.
     Context,
-    /// For safe retries.
+    /// The id that makes a retry safe.
     RequestId,
-    /// Kept and returned.
+    /// The value's type, which is stored and returned with it.
     ContentType,
-    /// JSON or raw.
+    /// Chooses between the raw value and JSON.
     Accept,
     /// Consistent buckets only.
     IfMatch,
     /// Consistent buckets only.
     IfNoneMatch,
-    /// Only change a bucket.
+    /// `If-Match: *`: change a bucket, but don't create it.
     IfExists,
-    /// Only create a bucket.
+    /// `If-None-Match: *`: create a bucket, but don't change it.
     IfNew,
-    /// Where a watch goes on.
+    /// Where a watch resumes.
     LastEventId,
     /// Whether a batch yields to other requests.
     Priority,
@@ -282,15 +280,15 @@ pub(crate) enum RequestHeader {
 /// A header that an answer may carry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReplyHeader {
-    /// To be given back with the next write.
+    /// The causal context, which the client sends back with its next write.
     Context,
     /// The key's revision, in a consistent bucket.
     ETag,
-    /// The bucket's revision, likewise.
+    /// The bucket's revision, in a consistent bucket.
     Revision,
     /// `answered/n`.
     Answered,
-    /// Fallbacks counted.
+    /// Fallback nodes counted towards the quorum.
     Sloppy,
     /// When the value expires.
     Expires,
@@ -300,11 +298,11 @@ pub(crate) enum ReplyHeader {
     RequestId,
     /// The form depends on `Accept`.
     Vary,
-    /// Siblings are not to be kept.
+    /// Keeps browsers from caching a reply with siblings.
     CacheControl,
-    /// A browser does not run a stored value.
+    /// Keeps a browser from running a stored value.
     Sandbox,
-    /// Nor does it guess a type.
+    /// Keeps a browser from guessing a content type.
     NoSniff,
     /// The request may not mean what its sender meant.
     Warning,
@@ -326,14 +324,12 @@ pub(crate) enum Content {
     Events,
 }
 
-/// One way to succeed.
+/// One successful response of an operation.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub status: u16,
     pub about: &'static str,
-    /// With what headers.
     pub headers: &'static [ReplyHeader],
-    /// And what body.
     pub content: Content,
 }
 
@@ -342,17 +338,17 @@ pub(crate) struct Answer {
 pub(crate) struct Operation {
     pub method: Method,
     pub endpoint: Endpoint,
-    /// In one line.
+    /// A one-line description.
     pub summary: &'static str,
     /// Query parameters; all others are refused.
     pub parameters: &'static [Parameter],
-    /// Headers that it looks at.
+    /// The request headers that the operation reads.
     pub headers: &'static [RequestHeader],
-    /// What it is sent.
+    /// The request's body.
     pub body: Content,
-    /// How it succeeds.
+    /// The successful responses.
     pub answers: &'static [Answer],
-    /// How it fails.
+    /// The possible errors.
     pub errors: &'static [Code],
 }
 
@@ -401,8 +397,7 @@ pub(crate) struct PathMatch<'a> {
     pub key: &'a str,
 }
 
-/// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after
-/// it is the key. A user and the id of its key take the same places.
+/// Finds the resource of a path. The bucket ends at the first `/`, and all after it is the key.
 #[must_use]
 pub(crate) fn find(path: &str) -> Option<PathMatch<'_>> {
     for resource in RESOURCES {

@@ -16,7 +16,7 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 #[derive(Debug)]
 pub struct Audience<W> {
     by_filter: BTreeMap<Filter, BTreeMap<u64, W>>,
-    /// Of all prefixes that it has had.
+    /// The lengths of all prefixes that were ever watched here.
     prefix_lengths: BTreeSet<usize>,
 }
 
@@ -24,7 +24,7 @@ pub struct Audience<W> {
 #[derive(Debug, Default)]
 pub struct Selection {
     text: Bytes,
-    /// The revision of each, and where it begins.
+    /// Each event's revision, and its offset in `text`.
     starts: Vec<(u64, usize)>,
 }
 
@@ -72,8 +72,8 @@ impl<W> Audience<W> {
         self.by_filter.values().flat_map(BTreeMap::values)
     }
 
-    /// Gives each watcher that the commits concern its events. With `None` there were too many, and it has to read the
-    /// commits by itself.
+    /// Calls `give` with the events for each watcher that the commits concern. `None` means that there were too many
+    /// events, and the watcher must read the commits by itself.
     pub fn share(&self, bucket: BucketId, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
         let (mut builders, mut bytes) = (BTreeMap::<&Filter, Option<SelectionBuilder>>::new(), 0);
         for commit in commits {
@@ -124,7 +124,7 @@ impl Selection {
         text
     }
 
-    /// Those above a revision.
+    /// The events after a revision.
     #[must_use]
     pub fn after(&self, revision: u64) -> Bytes {
         let first = self.starts.iter().find(|(own, _)| *own > revision);
@@ -133,7 +133,7 @@ impl Selection {
 }
 
 impl SelectionBuilder {
-    /// How many bytes it has added.
+    /// Appends the event of a commit, and returns its length in bytes.
     fn push(&mut self, bucket: BucketId, commit: &Commit, changes: &[&Change]) -> usize {
         let start = self.text.len();
         self.starts.push((commit.revision, start));

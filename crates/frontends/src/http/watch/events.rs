@@ -1,5 +1,5 @@
-//! The text of a watch's events. An event's id is the revision that a watch goes on from, `@`, and the bucket's id: a
-//! later bucket of the same name counts its revisions anew.
+//! The text of a watch's events. An event's id is the revision from which a watch resumes, `@`, and the bucket's id.
+//! The id is needed because a later bucket of the same name counts its revisions anew.
 
 use std::fmt::Write as _;
 
@@ -20,13 +20,13 @@ pub fn start(bucket: BucketId, revision: u64) -> Bytes {
     at_revision("start", bucket, revision)
 }
 
-/// All changes up to this revision have been sent.
+/// The event that says that all changes up to this revision have been sent.
 #[must_use]
 pub fn progress(bucket: BucketId, revision: u64) -> Bytes {
     at_revision("progress", bucket, revision)
 }
 
-/// The last event. Browsers have an `error` of their own.
+/// The last event of a watch that fails. It is not named `error`, because browsers have an event of that name.
 #[must_use]
 pub fn failure(problem: &Problem) -> Bytes {
     let mut out = String::from("event: failure\ndata: {");

@@ -1,5 +1,5 @@
-//! Watches: the changes of a consistent bucket as server-sent events. A watch holds nothing but a revision, so it can
-//! go on at any node. The server makes the calls; this module says which, and what the client is sent.
+//! Watches: the changes of a consistent bucket as server-sent events. A watch's only state is a revision, so it can
+//! resume at any node. The server makes the calls; this module says which, and what the client is sent.
 
 mod audience;
 pub mod events;
@@ -33,13 +33,13 @@ pub struct Watch {
     pub is_split: bool,
 }
 
-/// Which changes a watcher wants.
+/// Where in the bucket's changes a watch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     Now,
-    /// Those that follow the answer which has shown this revision. In a split bucket some may have lower ones.
+    /// The changes after the reply that showed this revision. In a split bucket some of them may have lower revisions.
     Revision(u64),
-    /// Exactly those after the event with this revision.
+    /// Exactly the changes after the event with this revision.
     Event(u64),
 }
 
@@ -84,7 +84,8 @@ impl Watch {
         })
     }
 
-    /// The answer, without its events. The connection serves no later request: it belongs to the watch's key.
+    /// The status and headers of the event stream. The connection serves no later request, because it belongs to the
+    /// key that opened the watch.
     #[must_use]
     pub fn head() -> HttpReply {
         let mut reply = HttpReply::text("text/event-stream", Bytes::new());
@@ -122,7 +123,7 @@ pub fn gone_below(revision: u64, mut problem: Problem) -> Problem {
     problem
 }
 
-/// A call of the feed, which may wait for changes for so long.
+/// A call to the change feed, which may wait `wait_ms` for changes.
 #[must_use]
 pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
     Command::Call(Call {
@@ -133,7 +134,7 @@ pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
     })
 }
 
-/// Reads its outcome.
+/// Reads the outcome of a [`call`].
 ///
 /// # Errors
 /// What the watcher is told, unless the call is repeated.

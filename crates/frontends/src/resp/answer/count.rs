@@ -12,9 +12,9 @@ use crate::resp::answer::{Answer, Next, misfit};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::of_failure;
 
-/// As many as a batch runs at a time.
+/// The most slices: as many commands as the core runs of a batch at a time.
 const SLICES_MAX: u64 = 32;
-/// A count that is under way asks so often in a row for a page that came too late, or met a busy node.
+/// How often in a row a slice asks again for a page that timed out or met a busy node.
 const RETRIES_MAX: u8 = 3;
 
 #[derive(Debug)]
@@ -52,12 +52,11 @@ impl Count {
         (count.pages(), Answer::Count(count))
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Takes the next page of each slice.
+    /// Handles the next page of each slice.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// A name and its value.
+/// A field's name and its value.
 pub(crate) type Field = (Bytes, Option<Bytes>);
 
 /// What a field holds in memory.

@@ -16,24 +16,24 @@ use crate::resp::host::scope::Scope;
 use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::{Refused, of_failure};
 
-/// What is asked for each key or field, and what the outcomes make.
+/// The command that runs in parts, and the reply that it builds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Gathering {
     /// MGET: an array of strings.
     Get,
     /// MSET: OK.
     Set,
-    /// DEL: how many were there.
+    /// DEL: the number of keys that existed.
     Delete,
-    /// EXISTS: how many are there.
+    /// EXISTS: the number of keys that exist.
     Exists,
     /// HMGET: an array of values.
     GetFields,
-    /// HSET: how many are new.
+    /// HSET: the number of new fields.
     SetFields,
     /// HMSET: OK.
     SetFieldsOk,
-    /// HDEL: how many were there.
+    /// HDEL: the number of fields that existed.
     DeleteFields,
 }
 
@@ -92,9 +92,9 @@ pub(crate) struct Gather {
     part: Range<usize>,
     /// Fields before this argument were found to have long values.
     long_until: usize,
-    /// Most of those fields that a part has.
+    /// The most fields in a part before `long_until`.
     long_items_max: usize,
-    /// What that part has found, which is to be deleted before the next one is asked.
+    /// Deletes for the values that the last part has found. They run before the next part.
     found: Vec<Command>,
     reply: Items,
     sum: i64,
@@ -153,17 +153,16 @@ impl Gather {
         }
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// What was gathered for the reply.
+    /// The memory gathered for the reply.
     pub(crate) fn held_bytes(&self) -> usize {
         self.reply.held_bytes()
     }
 
-    /// Takes the outcome of a part.
+    /// Handles the outcome of a part.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
@@ -297,7 +296,7 @@ impl Gather {
         Ok(())
     }
 
-    /// Keeps the worst: what is unknown says more than what was certainly not done.
+    /// Keeps the worst failure: one with an unknown result outranks one that certainly did nothing.
     fn fail(&mut self, failure: Failure) {
         let is_worse = self
             .failure

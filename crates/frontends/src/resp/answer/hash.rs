@@ -15,7 +15,7 @@ use crate::resp::answer::{Answer, Next};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::Refused;
 
-/// The reply of an answer about the field that its command names. None: no such key.
+/// Writes the reply of HGET, HEXISTS or HSTRLEN. `fields` is empty if the key does not exist.
 pub(crate) fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
     let reply = &mut turn.reply;
     let value = || fields.first().and_then(|field| field.1.as_deref());
@@ -28,7 +28,7 @@ pub(crate) fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> R
     Ok(Next::Done)
 }
 
-/// What of each field is answered.
+/// Which parts of each field go into the reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum HashPart {
     /// HGETALL.
@@ -39,10 +39,10 @@ pub(crate) enum HashPart {
     Values,
 }
 
-/// What becomes of all fields.
+/// What a command does with all fields of a hash.
 #[derive(Debug)]
 pub(crate) enum Fields {
-    /// They are shown.
+    /// HGETALL, HKEYS, HVALS: the reply so far.
     Shown(HashPart, Items),
     /// HLEN.
     Counted(i64),
@@ -63,8 +63,8 @@ pub(crate) struct AllFields {
     scope: Scope,
     key: Bytes,
     fields: Fields,
-    /// Several times what the current part may add to the reply. So if many clients want more than the budget, most are
-    /// refused early and some get everything.
+    /// A reservation of several times what the current part may add to the reply. So if many clients want more than the
+    /// budget, most are refused early and some get everything.
     part_bytes: usize,
 }
 
@@ -86,7 +86,6 @@ impl AllFields {
         (first, Answer::AllFields(Box::new(all)))
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
@@ -101,14 +100,15 @@ impl AllFields {
         }
     }
 
-    /// Takes a part.
+    /// Handles one part of the hash.
     pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let (part, next) = match view {
             KeyView::String { value, .. } if matches!(self.fields, Fields::Measured(_)) => {
                 (vec![(Bytes::new(), Some(value))], None)
             }
             KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
-            // After its first part this says that the hash expired meanwhile: then nothing of it is answered.
+            // After the first part, this means that the hash has expired meanwhile, so the fields read so far are
+            // dropped.
             KeyView::Absent => {
                 match &mut self.fields {
                     Fields::Shown(_, items) => *items = Items::default(),

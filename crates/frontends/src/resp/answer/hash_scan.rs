@@ -1,8 +1,8 @@
 //! HSCAN. Fields are walked in the order of their names, and a page reads little more than it shows.
 //!
-//! A cursor is a number and can't hold a name, so it is a hash of the next field's name. The node that gave it
-//! remembers the name (`hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted by
-//! then, the walk begins again: fields may be shown twice, as in Redis, and none is missed.
+//! A cursor is a number and can't hold a name, so it is a digest of the next field's name. The node that gave it
+//! remembers the name (`host/hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted
+//! by then, the walk begins again: fields may be shown twice, as in Redis, and none is missed.
 
 use std::borrow::Cow;
 
@@ -42,7 +42,7 @@ pub(crate) struct HashScan {
     next: Option<Bytes>,
     /// Each part reads twice as much as the one before, so that a long run of deleted fields is soon passed.
     growth: usize,
-    /// Redis would keep the hash as a listpack, and scans one of these in one page.
+    /// True while the hash is small enough for Redis to keep it as a listpack, which Redis scans in one page.
     is_small: bool,
 }
 
@@ -57,7 +57,7 @@ impl HashScan {
         let start = match known.and_then(|known| known.field(hash, cursor)) {
             _ if cursor == 0 => Start::At(Bytes::new()),
             Some(name) => Start::At(name),
-            // A walk that goes from node to node has got on only a little since it was here.
+            // A scan that alternates between nodes has advanced only a little since it was last at this one.
             None => Start::Sought(known.and_then(|known| known.last_field(hash)).unwrap_or_default()),
         };
         Self {
@@ -74,12 +74,12 @@ impl HashScan {
         }
     }
 
-    /// What to read first. Fields tell nothing without the head, so even a later page begins with that.
+    /// The first read. Fields mean nothing without the hash's head, so even a later page reads the head first.
     pub(crate) fn first_part(&self) -> Position {
         Position::default().limited(if self.cursor == 0 { self.lacking() } else { 0 })
     }
 
-    /// Some of the fields, in order.
+    /// Adds the next fields that were read, in order.
     pub(crate) fn take(&mut self, part: Vec<Field>) {
         for field in part {
             match &self.start {
@@ -117,19 +117,19 @@ impl HashScan {
         }
     }
 
-    /// The fields that the page lacks, and the one that tells where the next page begins.
+    /// How many fields the page lacks, plus one that tells where the next page begins.
     fn lacking(&self) -> usize {
         let page = if self.is_small { LISTPACK_FIELDS_MAX } else { self.count };
         (page + 1).saturating_sub(self.found.len())
     }
 
-    /// What the fields hold that are to be shown. A few short ones may be there whatever others hold: nobody knows yet
-    /// whether they are shown.
+    /// The memory of the page's fields. Those of a small hash don't count against the budget: they are few and short,
+    /// and it is not yet known whether they will be shown.
     pub(crate) fn held_bytes(&self) -> usize {
         if self.is_small { 0 } else { self.found_bytes }
     }
 
-    /// The cursor and the fields.
+    /// Writes the reply: the next cursor and the fields.
     pub(crate) fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         if let (Some(next), Some(known)) = (&self.next, turn.host.hash_cursors()) {
             known.remember(self.hash, next);

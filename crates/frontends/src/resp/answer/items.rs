@@ -14,7 +14,7 @@ const HEAD_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Items {
-    /// What is to be the head, then the items.
+    /// Room for the array's header, then the encoded items.
     bytes: BytesMut,
     count: usize,
 }
@@ -30,7 +30,7 @@ impl Items {
     /// Adds what `write` writes as one item.
     ///
     /// # Errors
-    /// TOOLARGE: all of them are longer than an answer may be.
+    /// TOOLARGE, if the items together exceed the longest reply.
     pub(crate) fn add(
         &mut self,
         protocol: Protocol,
@@ -42,12 +42,12 @@ impl Items {
         fits(self.bytes.len())
     }
 
-    /// What they hold.
+    /// The memory of the items.
     pub(crate) fn held_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Writes the array, or the map if each item was a pair. What is long is not copied.
+    /// Writes the array, or the map if each item was a pair. The buffer is moved into an empty output, not copied.
     pub(crate) fn write(mut self, are_pairs: bool, reply: &mut Writer<'_>) {
         let mut head = BytesMut::with_capacity(HEAD_BYTES);
         let (out, protocol) = (&mut head, reply.protocol);

@@ -1,5 +1,5 @@
-//! `HSET`s of one field each that wait in a pipeline for the same key. They run as one update, in their order. If that
-//! is refused for what one of them may have caused, they run one by one.
+//! Merges single-field `HSET`s that wait in a pipeline for the same key. They run as one update, in their order. If
+//! that update is refused for a cause that may lie with just one of them, they run one by one.
 
 use bytes::{Bytes, BytesMut};
 use torc_core::model::command::{Command, UpdateKey};
@@ -11,7 +11,7 @@ use crate::resp::answer::{Answer, Next, note_written};
 use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
 
-/// One update stays far below what a replica does in a step.
+/// The limits of a merged update, which stay far below what a replica does in one step.
 const FIELDS_MAX: usize = 32;
 const PAIR_BYTES_MAX: usize = 1 << 10;
 const MISFIT: &str = "UNKNOWN a replica gave an answer that does not fit the command";
@@ -19,7 +19,7 @@ const MISFIT: &str = "UNKNOWN a replica gave an answer that does not fit the com
 #[derive(Debug)]
 pub(crate) struct Joined {
     commands: Vec<UpdateKey>,
-    /// Which of them runs alone; `None` while they run together.
+    /// The index of the command that is running alone; `None` while they run together.
     alone: Option<usize>,
     replies: BytesMut,
 }
@@ -55,7 +55,7 @@ impl Joined {
         }
     }
 
-    /// Takes the outcome of all of them, or of the one that runs alone.
+    /// Handles the outcome of the merged update, or of the command that runs alone.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
         let count = if self.alone.is_some() { 1 } else { self.commands.len() };
         let (out, protocol) = (&mut self.replies, turn.reply.protocol);
@@ -87,7 +87,8 @@ impl Joined {
     }
 }
 
-/// A timeout is not tried again for each of them: the client would hear nothing until the last had ended.
+/// True if a single command may have caused the failure. A timeout is not retried command by command: the client would
+/// hear nothing until the last had ended.
 fn may_be_due_to_one(failure: &Failure) -> bool {
     let is_of_size = matches!(
         failure.cause,

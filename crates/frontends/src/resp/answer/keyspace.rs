@@ -36,7 +36,7 @@ const KEPT_MS: [u64; 2] = [1_000, 5_000];
 /// An INFO that waits for counts.
 #[derive(Debug)]
 pub(crate) struct Keyspace {
-    /// All that comes before the lines.
+    /// The text of INFO before the databases' lines.
     text: String,
     databases: Vec<Database>,
     is_named: bool,
@@ -106,7 +106,7 @@ impl Keyspace {
         }
     }
 
-    /// What is still to be asked.
+    /// The next batch of requests for counts; `None` if all are done or the time is up.
     pub(crate) fn command(&self, now: Wall) -> Option<Command> {
         let timeout_ms = if self.is_named { TIMEOUT_MS_REDIS } else { TIMEOUT_MS };
         let left_ms = u64::from(timeout_ms).saturating_sub(now.0.abs_diff(self.since.0));
@@ -118,7 +118,7 @@ impl Keyspace {
         (left_ms > 0 && !commands.is_empty()).then_some(Command::Batch(Batch { commands }))
     }
 
-    /// Takes the outcome of that.
+    /// Handles the outcome of [`Self::command`].
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
@@ -173,7 +173,7 @@ impl Database {
         Some(match self.next.as_ref()? {
             question @ (Question::Leader | Question::Groups) => {
                 let mut job = JobBuilder::pipeline();
-                // A leader of release 0.2 knows only this. In a split bucket the call would end with it.
+                // A leader of release 0.2 knows only DBSIZE. In a split bucket the call would end after that command.
                 if matches!(question, Question::Leader) {
                     job.push(["dbsize"]);
                 }
@@ -195,7 +195,8 @@ impl Database {
         })
     }
 
-    /// These answer for how long the count is good.
+    /// Takes the count from a leader's replies. Like `on_page`, it returns for how many milliseconds the count may be
+    /// reused.
     fn on_replies(&mut self, replies: &[Reply]) -> Option<u64> {
         let numbers = match replies {
             [.., Reply::Array(numbers)] => numbers,

@@ -1,5 +1,6 @@
-//! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further
-//! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
+//! Answers: the state machines that turn outcomes into Redis replies, mostly for available buckets. Most take one
+//! outcome; some submit further commands to the core. An answer writes only when it is complete: until then nothing of
+//! it may be in the output.
 
 mod count;
 mod field;
@@ -47,14 +48,14 @@ pub(crate) use turn::Turn;
 pub(crate) use walk::Walk;
 pub(crate) use walk::{Keys, Scan};
 
-/// What an outcome led to.
+/// What follows after an answer has handled an outcome.
 #[derive(Debug)]
 pub(crate) enum Next {
     /// The reply is written.
     Done,
-    /// One more command, whose outcome this answer takes.
+    /// Submit another command, and give its outcome to this answer.
     Ask(Command, Answer),
-    /// The same for an errand.
+    /// Send a request to the host, and give its outcome to this answer.
     Send(HostRequest, Answer),
 }
 
@@ -67,26 +68,26 @@ pub(crate) struct TtlForm {
     pub is_absolute: bool,
 }
 
-/// What becomes of an outcome.
+/// How a command's outcome becomes its reply.
 #[derive(Debug)]
 pub(crate) enum Answer {
     /// Nothing: the reply is written already.
     Silent,
     /// The replies of a consistent bucket.
     Job(JobRun),
-    /// An errand that is sent when its turn comes.
+    /// A request for the host, which is sent once all earlier commands are answered.
     HostRequest(Box<HostRequest>),
-    /// The reply that an errand has brought.
+    /// The reply in the outcome of a host request.
     Told,
-    /// The first call of the tracker for a bucket. Only CLIENT TRACKING has a reply.
+    /// The tracker's first call for a bucket. Only CLIENT TRACKING replies, with OK.
     Following { bucket: BucketId, says_ok: bool },
     /// MOVE, COPY, MIGRATE.
     Transfer(Box<Transfer>),
     /// WAIT, WAITAOF.
     Holders { is_of_disks: bool },
-    /// OK, if it was written.
+    /// OK, if the write succeeded.
     Ok,
-    /// 1, if it was written.
+    /// 1, if the write succeeded.
     One,
     /// A number.
     Integer,
@@ -102,9 +103,9 @@ pub(crate) enum Answer {
     Kind,
     /// OBJECT ENCODING.
     Encoding,
-    /// OBJECT REFCOUNT and its kin: this number if the key is there.
+    /// OBJECT REFCOUNT and IDLETIME: this number if the key exists, or nil.
     IfThere(i64),
-    /// TTL and its kin.
+    /// TTL, PTTL, EXPIRETIME, PEXPIRETIME.
     Ttl(TtlForm),
     /// DEL in a bucket with siblings: deletes what was found.
     DeleteFound(Target),
@@ -128,12 +129,12 @@ pub(crate) enum Answer {
     Joined(Box<Joined>),
     /// TORC.GET, with the seal of the context.
     Siblings(Box<Seal>),
-    /// TORC.PUT, likewise.
+    /// TORC.PUT, with the seal of the context.
     Context(Box<Seal>),
 }
 
 impl Answer {
-    /// Takes the outcome of the command that was asked.
+    /// Handles the outcome of the submitted command.
     pub(crate) fn on(self, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
         let written = match self.reply_to(outcome, turn) {
             Ok(next) => return next,
@@ -143,7 +144,7 @@ impl Answer {
         Next::Done
     }
 
-    /// What it has gathered so far for its reply.
+    /// The memory that the answer has gathered for its reply so far.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::AllFields(all) => all.held_bytes(),
@@ -155,7 +156,7 @@ impl Answer {
         }
     }
 
-    /// Where and how a command runs that may take several parts.
+    /// The scope of a command that may run in several parts.
     pub(crate) fn scope(&self) -> Option<&Scope> {
         match self {
             Self::AllFields(all) => Some(all.scope()),
@@ -166,7 +167,7 @@ impl Answer {
         }
     }
 
-    /// The reply of an answer for which nothing was asked.
+    /// Writes the reply of an answer that needs nothing from the core.
     pub(crate) fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
         match self {
             Self::Silent => {}

@@ -12,7 +12,7 @@ pub(crate) const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(crate) struct RandomFields {
-    /// Not given: one field, as a string. Negative: that many, and one may come twice.
+    /// The count argument. `None` asks for one field, as a string. A negative count allows repeats.
     count: Option<i64>,
     /// WITHVALUES.
     with_values: bool,
@@ -30,7 +30,7 @@ impl RandomFields {
         }
     }
 
-    /// Some of the fields to choose from.
+    /// Adds fields to choose from.
     ///
     /// # Errors
     /// TOOLARGE.
@@ -40,7 +40,7 @@ impl RandomFields {
         fits(self.bytes)
     }
 
-    /// What the fields hold.
+    /// The memory of the fields read so far.
     pub(crate) fn held_bytes(&self) -> usize {
         self.bytes
     }

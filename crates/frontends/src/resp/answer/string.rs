@@ -7,7 +7,7 @@ use torc_redis::number;
 use crate::resp::answer::field::Field;
 use crate::resp::wire::writer::Writer;
 
-/// Longest string that Redis keeps beside its object.
+/// The longest string that Redis encodes as `embstr`.
 const EMBSTR_BYTES_MAX: usize = 44;
 /// Most fields, and longest field or value, of a hash that Redis keeps as one listpack.
 pub(crate) const LISTPACK_FIELDS_MAX: usize = 512;
@@ -25,7 +25,7 @@ pub(crate) enum StringPart {
 }
 
 impl StringPart {
-    /// Answers the part of this string.
+    /// Writes this part of a string as the reply.
     pub(crate) fn write(self, value: Option<&Bytes>, reply: &mut Writer<'_>) {
         match self {
             Self::Whole => reply.bulk_or_nil(value.map(|value| &value[..])),

@@ -23,7 +23,7 @@ const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the comm
 pub(crate) enum Destination {
     /// A bucket, and the key's name there.
     Bucket(BucketId, Bytes),
-    /// Its batches hold what comes before the keys.
+    /// Another server. The batches hold the commands that precede the keys: AUTH and SELECT.
     Server(RemoteCommands),
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Transfer {
     keys: Vec<Bytes>,
     revision: u64,
     stage: Stage,
-    /// What the server has said against one of several keys.
+    /// The first error that the other server has replied with.
     refusal: Option<String>,
     bytes: usize,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Transfer {
 enum Stage {
     Dump,
     Restore,
-    /// With the revision of the bucket that has got the copy.
+    /// Deletes the source. Holds the destination bucket's revision after the copy.
     Delete(u64),
     /// The key was written meanwhile, so its copy is deleted.
     TakeBack,
@@ -171,7 +171,7 @@ impl Transfer {
         }
     }
 
-    /// Takes the lines of the other server. Keys that it has refused stay.
+    /// Handles the other server's replies. Keys that it has refused stay in the source.
     fn on_sent(mut self: Box<Self>, lines: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let Destination::Server(remote) = &self.destination else {
             return Err(MISFIT.into());

@@ -10,9 +10,8 @@ use crate::resp::session::Session;
 use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
 
-/// What an answer may look at while it writes.
+/// The context in which an answer handles one outcome.
 pub(crate) struct Turn<'a> {
-    /// Where it writes.
     pub reply: Writer<'a>,
     pub session: &'a mut Session,
     pub host: &'a mut dyn Host,

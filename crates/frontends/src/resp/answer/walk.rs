@@ -16,9 +16,9 @@ use crate::resp::answer::{Answer, Next, TtlForm};
 use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
 
-/// Clients keep cursors in doubles or signed integers. So a cursor is the high bits of a hash, below this bit. Any
-/// other number is a whole hash, as release 0.2 gives them. To that release so small a number is the beginning of the
-/// walk, so it misses no key either.
+/// Marks a short cursor. Clients keep cursors in doubles or signed integers, so a cursor is this bit with a hash's high
+/// bits below it. Any other number is a whole hash, as release 0.2 gives them. That release takes a short cursor for
+/// the beginning of the walk, so it misses no key either.
 const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.
@@ -28,7 +28,7 @@ pub(crate) struct Scan {
     pub count: u32,
     /// MATCH.
     pub pattern: Option<Bytes>,
-    /// TYPE: `None` inside is a type that no key has.
+    /// TYPE. `Some(None)` is a type that no key of an available bucket has.
     pub kind: Option<Option<KeyKind>>,
 }
 
@@ -57,16 +57,16 @@ impl Scan {
     }
 }
 
-/// What becomes of the keys of a bucket.
+/// What a command does with the keys of a bucket.
 #[derive(Debug)]
 pub(crate) enum Keys {
-    /// SCAN: a page of them is shown, or more, until there is a cursor for what follows.
+    /// SCAN: shows one page, or several if it takes more to reach a position that a cursor can express.
     Scanned(Scan, Items),
     /// KEYS: those that match a pattern are shown.
     Matching(Bytes, Items),
     /// RANDOMKEY: the first key from a random position on, or else from the beginning.
     Any {
-        /// It has begun at the beginning.
+        /// True once the search has wrapped around to the beginning.
         is_from_beginning: bool,
     },
 }
@@ -94,12 +94,11 @@ impl Walk {
         self.scope.keys(start, count)
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// What was gathered for the reply.
+    /// The memory gathered for the reply.
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.keys {
             Keys::Scanned(_, items) | Keys::Matching(_, items) => items.held_bytes(),
@@ -107,7 +106,7 @@ impl Walk {
         }
     }
 
-    /// Takes a page.
+    /// Handles one page of keys.
     pub(crate) fn on(mut self: Box<Self>, mut page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let protocol = turn.reply.protocol;
         if let Keys::Scanned(
@@ -179,7 +178,7 @@ impl Walk {
     }
 }
 
-/// −2: no key; −1: no expiry.
+/// The reply of TTL and its variants: −2 if there is no key, −1 if it has no expiry.
 pub(crate) fn ttl(view: &KeyView, form: TtlForm, now: Wall) -> i64 {
     let at = match view {
         KeyView::Absent => return -2,

@@ -1,4 +1,4 @@
-//! Authentication: AUTH, the same within HELLO, and ACL. No reply repeats a word of theirs.
+//! Authentication: AUTH, the option AUTH of HELLO, and ACL. No reply repeats their arguments, which may be secret.
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
@@ -38,7 +38,8 @@ pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
     (user == b"default").then_some(()).ok_or(Refused::of(WRONG_KEY))
 }
 
-/// Shows a key to a secured node. If the command ends here, its error is written, and this is its plan.
+/// Checks a key at a secured node. Returns `None` on success; otherwise the error is written, and the plan ends the
+/// command.
 pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<CommandPlan> {
     let before = call.host.identity().clone();
     let fits = call.host.authenticate(user, key);
@@ -50,7 +51,8 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
     {
         tracking.begin_anew();
     }
-    // A client could not tell that some of its subscriptions have ended.
+    // If the new user may not keep the subscriptions, the connection is closed: the client could not tell that some had
+    // ended.
     let has_lost = (session.subscriber.as_ref()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
     if has_lost {
         session.subscriber = None;

@@ -24,14 +24,13 @@ use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
-/// The steps of work that the node's facts count, and that each client in them adds.
+/// The steps of work that collecting the node's facts counts; each connected client adds `CLIENT_STEPS`.
 const FACTS_STEPS: usize = 8_192;
 const CLIENT_STEPS: usize = 64;
 
-/// A command at the front of the connection's input.
+/// What a handler sees: one command, and its connection's state.
 pub(crate) struct Call<'a> {
     pub spec: &'static CommandSpec,
-    /// Its words.
     pub args: Args<'a>,
     pub session: &'a mut Session,
     pub host: &'a mut dyn Host,
@@ -41,16 +40,16 @@ pub(crate) struct Call<'a> {
     pub reply: Writer<'a>,
 }
 
-/// What becomes of a command.
+/// What the connection does with a command after its handler has run.
 #[derive(Debug)]
 pub(crate) enum CommandPlan {
     /// The handler wrote the answer.
     Replied,
     /// The handler wrote the answer; nothing is read after this command.
     RepliedLast,
-    /// On one key: after what is under way on that key, beside the rest.
+    /// A command on one key. It waits for earlier commands on that key, and runs in parallel with the others.
     Key(Command, Answer),
-    /// On many keys: after all that came before, and before all that follows.
+    /// A command on many keys. It waits for all earlier commands, and all later ones wait for it.
     Barrier(Command, Answer),
     /// As `Barrier`, but nothing is asked of the core.
     Pause(Answer),
@@ -88,12 +87,12 @@ impl Call<'_> {
         facts
     }
 
-    /// The refusal of what only a consistent bucket can do.
+    /// The error for a command that only a consistent bucket supports.
     pub(crate) fn needs_agreement(&mut self, what: &str) -> Refused {
         self.session.needs_agreement(what, self.host)
     }
 
-    /// For a form of a command that needs more than its row says.
+    /// Checks a further grant, for arguments that need more than the command table says.
     ///
     /// # Errors
     /// NOPERM.
@@ -133,7 +132,7 @@ impl Call<'_> {
             .over(b""))
     }
 
-    /// Where and how the command runs.
+    /// The bucket and options with which the command runs.
     ///
     /// # Errors
     /// NOBUCKET.
@@ -186,7 +185,7 @@ impl Call<'_> {
         Ok(CommandPlan::Key(command, answer))
     }
 
-    /// A look at the key at word 1.
+    /// A read of the wanted part of the key at word 1.
     ///
     /// # Errors
     /// NOBUCKET.
@@ -195,7 +194,7 @@ impl Call<'_> {
         Ok(CommandPlan::Key(command, answer))
     }
 
-    /// All that the command names, part by part.
+    /// The first part of a command on several keys or fields, and the answer that runs the other parts.
     ///
     /// # Errors
     /// NOBUCKET.

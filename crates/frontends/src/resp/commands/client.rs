@@ -55,7 +55,7 @@ pub(crate) fn hello(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
                 let option = call.args.shown(index);
                 return Err(Refused::of(format!("ERR Syntax error in HELLO option '{option}'")));
             } else {
-                // The word may be a key.
+                // The error does not repeat the word, which may be a secret key.
                 return Err(Refused::of(
                     "ERR Syntax error in HELLO option; it takes AUTH <user> <key> and SETNAME <name>",
                 ));
@@ -173,7 +173,7 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             }
             call.reply.ok();
         }
-        // They have no effect.
+        // These options are accepted, and have no effect.
         b"no-evict" | b"no-touch" if call.args.is(2, "on") || call.args.is(2, "off") => call.reply.ok(),
         b"no-evict" | b"no-touch" => return Err(Refused::SYNTAX),
         _ => {

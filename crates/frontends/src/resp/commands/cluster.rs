@@ -16,7 +16,8 @@ use crate::resp::wire::writer::Writer;
 
 const HELP: &[&str] = &["CLUSTER (SLOTS|SHARDS|NODES|INFO|MYID)", "CLUSTER KEYSLOT <key>"];
 
-/// Some clients turn into cluster clients as soon as CLUSTER answers, and then refuse commands across slots.
+/// The topology, or an error without `redis_cluster`. The emulation is optional because some clients turn into cluster
+/// clients as soon as CLUSTER answers, and then refuse commands across slots.
 fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
     let discovery = call.host.discovery();
     if discovery.is_cluster {

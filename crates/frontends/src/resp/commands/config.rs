@@ -82,7 +82,7 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
     Ok(())
 }
 
-/// What a Redis would say that behaves as this node does, in the connection's bucket. Clients act on it.
+/// The parameters of a Redis that behaves as this node does in the connection's bucket. Clients act on them.
 fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
     let (facts, bucket) = (call.facts(), call.visible_bucket());
     let (append_only, append_sync) = match bucket.as_ref().map(|bucket| (bucket.storage, bucket.durability)) {
@@ -131,7 +131,7 @@ fn numbers(log: &SlowLog) -> [(&'static str, &AtomicI64, RangeInclusive<i64>); 3
     ]
 }
 
-/// A value that a parameter has already needs no grant. Nothing is set unless all can be.
+/// CONFIG SET. Setting a parameter to its current value needs no grant. Nothing is set unless all parameters can be.
 fn write(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (parameters, shared) = (parameters(call), call.session.shared.clone());
     let (numbers, mut changes, mut events) = (numbers(&shared.statistics.slow_log), Vec::new(), None);
@@ -178,7 +178,7 @@ fn write(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     }
     if events.is_some() || !changes.is_empty() {
         call.need(Need::Admin)?;
-        // Its client would wait for events that never come.
+        // An available bucket has no keyspace events, so the client would wait for ever.
         if events > Some(0) && call.consistent_bucket().is_none() {
             return Err(call.needs_agreement(EVENTS));
         }

@@ -45,7 +45,8 @@ pub(crate) fn copy(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     to_database(call, database.ok_or(Refused::SYNTAX)?, 2, replaces)
 }
 
-/// The database and the new name are at these words.
+/// MOVE or COPY to another database. The arguments at `database_at` and `name_at` are the database and the key's name
+/// there.
 fn to_database(
     call: &mut Call<'_>,
     database_at: usize,

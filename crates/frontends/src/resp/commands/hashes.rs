@@ -36,7 +36,7 @@ fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<CommandPlan, Refused
     Ok(CommandPlan::Key(command, answer))
 }
 
-/// What is written in parts is refused before any of it is written.
+/// Checks the sizes of all fields first, so that a write in parts is refused before any part is written.
 fn check_sizes(call: &mut Call<'_>) -> Result<(), Refused> {
     let value_bytes_max = u64::from(call.bucket()?.value_bytes_max);
     for index in (2..call.args.len()).step_by(2) {

@@ -1,4 +1,4 @@
-//! COMMAND, which clients send before they start work.
+//! COMMAND: describes the command table. Clients send it before they start work.
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
@@ -96,7 +96,8 @@ fn list(call: &mut Call<'_>, mut specs: Vec<&CommandSpec>) -> Result<(), Refused
     Ok(())
 }
 
-/// Name, arity, flags, first key, last key, step, and what Torc has nothing to say about.
+/// Writes one entry of COMMAND INFO: name, arity, flags, first key, last key, step, and four sets that Torc leaves
+/// empty.
 fn row(spec: &CommandSpec, reply: &mut Writer<'_>) {
     reply.array(10);
     reply.bulk(spec.name.as_bytes());

@@ -33,7 +33,8 @@ pub(crate) fn kind(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     read_head(call, Answer::Kind)
 }
 
-/// Looks at the key at word 1 as its bucket keeps it.
+/// Reads whether the key at word 1 exists and its type: from its record if the bucket keeps siblings, else from its
+/// head.
 fn read_head(call: &mut Call<'_>, answer: Answer) -> Result<CommandPlan, Refused> {
     if call.scope()?.keeps_siblings {
         return call.get(|_| answer);
@@ -153,7 +154,7 @@ fn expire_at(call: &mut Call<'_>, form: TimeForm) -> Result<CommandPlan, Refused
     let at = expiry::moment(call, 2, form)?;
     let condition = match options {
         ExpireOptions { if_none: true, .. } => ExpireIf::None,
-        // A key without an expiry is never later: XX says nothing more.
+        // GT never applies to a key without an expiry, so XX adds nothing to it.
         ExpireOptions { if_later: true, .. } => ExpireIf::Later,
         ExpireOptions {
             if_earlier: true,

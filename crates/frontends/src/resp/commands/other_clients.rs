@@ -1,5 +1,5 @@
-//! CLIENT LIST, KILL and UNBLOCK. They reach the clients of all nodes. Without `monitor` a user sees only its own, and
-//! without `admin` it ends only its own.
+//! CLIENT LIST, KILL and UNBLOCK. They reach the clients of all nodes. Without the grant `monitor` a user sees only its
+//! own clients, and without `admin` it can kill or unblock only its own.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,8 @@ struct Listed {
     is_subscriber: bool,
 }
 
-/// This connection, those of its user, and with `need` all others; by id.
+/// The clients that this one may see, sorted by id: itself, those of its user, and all others if it has the right
+/// `need`.
 fn clients(call: &mut Call<'_>, need: Need<'_>) -> Vec<Listed> {
     let (own, mut all) = (call.session.id, call.facts().clients);
     if !all.iter().any(|client| client.0 == own) {

@@ -44,7 +44,8 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         }
         for name in &names {
             subscriber.remove(kind, name);
-            // After the confirmation a client takes a message for the reply to its next command.
+            // Write waiting messages first: after the confirmation, a client would take one for the reply to its next
+            // command.
             subscriber.write_messages(&mut call.reply, usize::MAX);
             confirm(call, subscriber, kind, Some(name));
         }
@@ -52,7 +53,7 @@ pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     })
 }
 
-/// The session has a subscriber only while it has subscriptions.
+/// Runs `change` on the session's subscriber, which exists only while the connection has subscriptions.
 fn with_subscriber<T>(
     call: &mut Call<'_>,
     change: impl FnOnce(&mut Call<'_>, &mut Subscriber, SubscriptionKind) -> T,
@@ -127,8 +128,8 @@ pub(crate) fn publish(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     Ok(CommandPlan::Replied)
 }
 
-/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`. What is
-/// not granted has no subscribers.
+/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`. Channels that
+/// the client has no grant for are shown as having no subscribers.
 pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let kind = if subcommand.starts_with(b"shard") {

@@ -13,14 +13,14 @@ use crate::resp::wire::refused::Refused;
 /// Keys of a page that names no COUNT, as in Redis.
 const COUNT_DEFAULT: u32 = 10;
 
-/// What SCAN and HSCAN have in common.
+/// The arguments that SCAN and HSCAN have in common.
 pub(crate) struct Page {
     pub cursor: u64,
     /// MATCH.
     pub pattern: Option<Bytes>,
     /// COUNT, within what one page may have.
     pub count: u32,
-    /// TYPE; `None` inside is a type that no key has.
+    /// TYPE. `Some(None)` is a type that no key of an available bucket has.
     pub kind: Option<Option<KeyKind>>,
 }
 

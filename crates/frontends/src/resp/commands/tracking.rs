@@ -12,7 +12,7 @@ use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::tracking::{Tracking, TrackingOptions};
 use crate::resp::wire::refused::Refused;
 
-/// All prefixes of a connection together.
+/// The most bytes of all prefixes of a connection together.
 const PREFIX_BYTES_MAX: usize = 16 << 10;
 const PREFIX_BYTES: usize = 16;
 
@@ -60,7 +60,7 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     options.prefixes.as_mut().map(check_prefixes).transpose()?;
     let bucket = call.consistent_bucket().filter(|_| options.prefixes.is_some());
     if options.prefixes.is_some() && bucket.is_none() {
-        // It would wait for invalidations that never come.
+        // BCAST needs a consistent bucket. In any other, the client would wait for invalidations that never come.
         let name = call.session.bucket_name(call.host.catalog()).to_owned();
         call.need(Need::Read(&name))?;
         return Err(call.needs_agreement("client tracking bcast"));
@@ -117,7 +117,7 @@ fn options(call: &Call<'_>) -> Result<TrackingOptions, Refused> {
     }
 }
 
-/// Sorts them too.
+/// Sorts the prefixes, and checks their total size and that none overlaps another.
 fn check_prefixes(prefixes: &mut Vec<Bytes>) -> Result<(), Refused> {
     prefixes.sort();
     prefixes.dedup();

@@ -53,7 +53,8 @@ fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<BucketChoice> {
     }
 }
 
-/// Decides a command of a transaction, which an earlier one may have moved to another bucket.
+/// Checks the grants for a command of a transaction. An earlier SELECT or TORC.USE in it may have chosen the bucket
+/// `moved_to`.
 ///
 /// # Errors
 /// What the client lacks.
@@ -65,7 +66,7 @@ pub(crate) fn check(
     host: &dyn Host,
 ) -> Result<Permit, Denied> {
     let (catalog, rights) = (host.catalog(), &host.identity().rights);
-    // Whether a transaction may enter a bucket tells its mode.
+    // Choosing a bucket needs its read grant here, because whether a transaction may enter it reveals its mode.
     if let Some(next) = choice_of(spec, args)
         && let Some(name) = next.name(catalog)
     {
@@ -95,7 +96,7 @@ pub(crate) fn queue(
 ) -> Result<(), Refused> {
     let catalog = host.catalog();
     let bucket = session.readable_consistent_bucket(host);
-    // They would run after the transaction's reads.
+    // CLIENT TRACKING and CACHING would take effect only after the transaction's reads.
     let is_about_tracking = spec.name == "client" && (args.is(1, "tracking") || args.is(1, "caching"));
     if spec.has(NO_MULTI) || is_about_tracking || (may_change_user(spec, args) && !access::is_open(host)) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
@@ -152,7 +153,8 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
         ));
     }
-    // Elsewhere each command is decided again when it runs, and only a new catalog can change the answer.
+    // Check the grants again. In an available bucket each command is also checked when it runs, so only a new catalog
+    // calls for it here.
     if let Some(checked) = &transaction.checked
         && (bucket.is_some() || !Arc::ptr_eq(&checked.catalog, call.host.catalog()))
     {
@@ -168,8 +170,8 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     }
 }
 
-/// Decides all commands against the buckets that they reach now. Those of a job reach the connection's, whatever the
-/// transaction chooses.
+/// Checks all queued commands against the buckets that they reach now. The commands of a job reach the connection's
+/// bucket, whatever the transaction selects.
 fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> Result<(), Refused> {
     let mut moved_to = None;
     for args in transaction.commands.iter().map(OwnedArgs::args) {
@@ -251,7 +253,7 @@ pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "ERR a connection may watch {WATCHED_BYTES_MAX} bytes of keys, all in one bucket; send UNWATCH"
         )));
     }
-    // EXEC would pass although a stale read had missed a write from before the WATCH.
+    // WATCH ends READONLY. Otherwise EXEC could succeed although a stale read had missed a write from before the WATCH.
     call.session.reads_stale = false;
     let mut words: Vec<&[u8]> = call.args.words().collect();
     words[0] = b"torc.watch";

@@ -1,5 +1,5 @@
-//! Admission: finds a command's row and gets its permit. A stranger learns nothing of other commands than those that
-//! authenticate, and may send little.
+//! Admission: finds a command in the table and checks the client's grants. An unauthenticated client may send only a
+//! few bytes, and learns nothing about commands other than those that authenticate.
 
 use torc_core::access::{Denied, Need, Permit, Rights, allows};
 
@@ -12,15 +12,15 @@ use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED, unsupp
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 
-/// The most arguments of a command that the connection answers itself, which it does without a pause.
+/// The most arguments of a command that the connection answers itself. Such a command can't pause for other clients.
 const OWN_WORDS_MAX: usize = 1 << 14;
-/// What a client may send before it has authenticated.
+/// The most bytes that a client may send before it has authenticated.
 const UNAUTHENTICATED_BYTES_MAX: usize = 16 << 10;
-/// Each of its commands counts at least this much, so that the errors that it leaves unread are bounded too.
+/// Each unauthenticated command counts at least this many bytes, so that the error replies left unread are bounded too.
 const UNAUTHENTICATED_COMMAND_BYTES_MIN: usize = 64;
 
 impl Connection {
-    /// The row and the permit of a command that came in so many bytes.
+    /// Looks a command up and checks the client's grants. `bytes` is the command's size on the wire.
     #[inline]
     pub(super) fn admit(
         &mut self,
@@ -71,21 +71,22 @@ impl Connection {
         match allows(&Rights::Stranger, if needs_no_key { Need::Nothing } else { Need::Key }) {
             Ok(permit) => Ok((self.look_up(args, false)?, permit)),
             Err(denied) => {
-                // An unknown name may be a key in the wrong place.
+                // An unknown name is not logged: it may be a secret key in the wrong place.
                 host.on_denied(found.map_or("unknown", |spec| spec.name), &denied);
                 Err(Refused::of(NO_KEY))
             }
         }
     }
 
-    /// Counts input that held no command, if it was a stranger's.
+    /// Counts input that held no command towards an unauthenticated client's limit.
     pub(super) fn count_skipped(&mut self, bytes: usize, host: &dyn Host) {
         if host.identity().rights == Rights::Stranger {
             self.session.unauthenticated_bytes += bytes;
         }
     }
 
-    /// Closes a stranger's connection if it has no room for a partial command of so many bytes. True if it did.
+    /// Closes the connection if the client is unauthenticated, and a partial command of `bytes` bytes would exceed its
+    /// limit. Returns true if it did.
     pub(super) fn close_if_unauthenticated_beyond_limit(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
         let is_over = self.session.unauthenticated_bytes.saturating_add(bytes) > UNAUTHENTICATED_BYTES_MAX
             && host.identity().rights == Rights::Stranger;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::resp::session::transaction::Transaction;
 use crate::resp::wire::args::OwnedArgs;
 
-/// The steps in order.
+/// The steps that run before any further input, in order.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     steps: VecDeque<Step>,
@@ -16,7 +16,7 @@ pub(crate) struct Backlog {
     is_in_transaction: bool,
 }
 
-/// What comes next.
+/// One step of the backlog.
 #[derive(Debug)]
 pub(crate) enum Step {
     /// A command.
@@ -25,7 +25,7 @@ pub(crate) enum Step {
     Queued(Transaction),
     /// The reply of a command that has run.
     Reply(Bytes),
-    /// Nothing, until all commands before it are answered.
+    /// Waits until all earlier commands are answered.
     Wait,
     /// As `Wait`; then the reply to EXEC is whole.
     EndOfTransaction,
@@ -45,7 +45,6 @@ impl Step {
 }
 
 impl Backlog {
-    /// True if input is next.
     pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
@@ -63,24 +62,24 @@ impl Backlog {
         self.is_in_transaction
     }
 
-    /// What the steps hold.
+    /// The memory of all steps.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// A command behind all others.
+    /// Appends a command.
     pub(crate) fn push(&mut self, command: OwnedArgs) {
         self.bytes += command.weight();
         self.steps.push_back(Step::Command(command));
     }
 
-    /// A step before all others.
+    /// Puts a step at the front.
     pub(crate) fn push_front(&mut self, step: Step) {
         self.bytes += step.weight();
         self.steps.push_front(step);
     }
 
-    /// A transaction before all others.
+    /// Puts a transaction's steps at the front.
     pub(crate) fn begin_transaction(&mut self, steps: Vec<Step>) {
         self.is_in_transaction = true;
         self.steps.reserve(steps.len() + 1);

@@ -5,7 +5,7 @@ use super::backlog::Step;
 use crate::resp::session::Replying;
 
 impl Connection {
-    /// All earlier commands have their replies.
+    /// Applies CLIENT REPLY. The caller has waited for the replies to all earlier commands.
     pub(super) fn set_replying(&mut self, wanted: Replying) {
         if self.backlog.is_in_transaction() {
             return self.answer(|writer| writer.error("ERR CLIENT REPLY is not allowed inside a transaction"));
@@ -20,7 +20,7 @@ impl Connection {
         }
     }
 
-    /// What is written from here on may have to be dropped.
+    /// Marks the end of the output, if replies are off, so that what follows can be dropped.
     #[inline]
     pub(super) fn begin_muted(&mut self) {
         self.muted_from = (self.session.replying != Replying::On).then_some(self.output.len());
@@ -33,7 +33,7 @@ impl Connection {
         }
     }
 
-    /// The command that is dispatched now is the one to be skipped.
+    /// Makes the command that is being dispatched the one whose reply is skipped.
     #[cold]
     pub(super) fn skip_this(&mut self) {
         self.session.replying = Replying::Skips;

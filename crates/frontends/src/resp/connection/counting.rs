@@ -55,7 +55,7 @@ impl Session {
         let statistics = &self.shared.statistics;
         self.tally.note(statistics, spec, time_us, kind);
         if statistics.slow_log.wants(time_us) {
-            // They may hold a key or a password.
+            // The arguments of these commands may hold a secret key or a password.
             let is_secret = spec.needs == Needs::Nothing || matches!(spec.name, "config" | "migrate" | "acl");
             let (bucket, words) = shown();
             let bucket = bucket.and_then(|bucket| host.catalog().bucket(bucket));
@@ -70,7 +70,7 @@ impl Session {
         }
     }
 
-    /// Counts a command that had a slot.
+    /// Counts a command that was pending, now that it has its reply.
     pub(super) fn count_begun(&mut self, begun: Option<Begun>, reply: &[u8], host: &dyn Host) {
         let Some(Begun {
             spec,
@@ -124,7 +124,7 @@ impl Session {
         }
         let replies = match (&run.purpose, &replies[0]) {
             (JobPurpose::Watch(_), _) => return,
-            // Unless it has failed, the command itself comes next.
+            // A pin job is not counted: unless it has failed, the XREAD itself comes next.
             (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
             (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
@@ -156,8 +156,7 @@ impl Session {
 }
 
 impl Connection {
-    /// Counts a command that has just been handled, now or when its slot is done. `before` is the next ticket and the
-    /// length of the output from before it.
+    /// Counts a command whose handler has just run: at once if it has its reply, and otherwise when it gets one.
     #[inline]
     pub(super) fn count_handled(
         &mut self,
@@ -187,7 +186,7 @@ impl Connection {
                     return;
                 }
             },
-            // It runs together with the command before it, whose slot gets both replies.
+            // The command was merged into the one before it, which gets both replies.
             Some(entry) => {
                 entry.begun.iter_mut().for_each(|begun| begun.joined += 1);
                 operation = None;

@@ -26,7 +26,7 @@ use crate::resp::wire::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
-/// The steps that every command counts. The most GETs that one read brings are less than a turn.
+/// The steps that every command counts. The most GETs that one read of the socket brings still fit into one turn.
 const COMMAND_STEPS: usize = 32;
 /// The steps that each of its arguments counts.
 const WORD_STEPS: usize = 16;
@@ -105,7 +105,8 @@ impl Connection {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
         }
-        // The confirmations of subscriptions are messages, and RESET ends CLIENT REPLY.
+        // CLIENT REPLY does not mute these commands: confirmations of subscriptions are messages, and RESET ends the
+        // muting.
         let is_heard = self.muted_from.is_some() && spec.has(SUBSCRIBED | IN_TURN);
         if is_heard {
             self.drop_muted();
@@ -141,7 +142,8 @@ impl Connection {
         let operation = operation_of(spec, handled.as_ref().ok());
         match handled {
             Ok(plan) => {
-                // Subscriptions have changed, and the client must learn it.
+                // The memory budget does not refuse the reply to a change of subscriptions, because the client must
+                // learn of the change.
                 if !spec.has(NO_MULTI) {
                     self.reserve_reply(is_front, length, false);
                 }
@@ -160,8 +162,8 @@ impl Connection {
         self.count_handled(spec, args, operation, before, host);
     }
 
-    /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
-    /// dropped as it comes, and the connection goes on.
+    /// Refuses the command at the front of the input, which has a string too long for any bucket or is too long as a
+    /// whole. Its bytes are dropped as they arrive, and the connection stays open.
     pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &mut dyn Host) {
         if self.close_if_unauthenticated_beyond_limit(usize::MAX, host) {
             return;
@@ -178,7 +180,7 @@ impl Connection {
         self.refuse_before_start(&Refused::of(words));
     }
 
-    /// An error before a command has begun. In a transaction, EXEC will be refused.
+    /// Refuses a command before it has begun. In a transaction, this makes EXEC fail.
     pub(super) fn refuse_before_start(&mut self, refused: &Refused) {
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();

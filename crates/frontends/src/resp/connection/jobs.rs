@@ -1,5 +1,5 @@
 //! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and
-//! commands that arrive meanwhile form the next. Each job is a barrier among the connection's slots, so its replies go
+//! commands that arrive meanwhile form the next. Each job is a barrier among the pending commands, so its replies go
 //! straight to the output. That holds too if the core divides it among the groups of a split bucket.
 //!
 //! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the
@@ -29,7 +29,7 @@ use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::{Protocol, Writer};
 
-/// A job gathers no more than this. Other clients of the bucket wait while it runs.
+/// The limits of one batch. Other clients of the bucket wait while its job runs.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 const BATCH_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
@@ -37,11 +37,11 @@ const UNREAD_BYTES_MAX: usize = 256 << 10;
 /// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and
 /// of a large job.
 const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
-/// The groups of a divided pipeline share so many times the usual reply budget: their shares are rounded down, and
-/// their replies differ in length.
+/// The groups that run a pipeline in parallel share this multiple of the usual reply budget, because their shares are
+/// rounded down and their replies differ in length.
 const DIVIDED_FACTOR: usize = 4;
 
-/// The next job. It stands behind all slots.
+/// The commands collected for the next job. They come after all pending commands.
 #[derive(Debug)]
 pub(super) struct JobBatch {
     bucket: BucketId,
@@ -72,12 +72,12 @@ impl Connection {
         self.has_given_up = true;
     }
 
-    /// Has other connections and nodes wake this task when they have something for the connection.
+    /// Registers the waker that is called when the connection's mailbox gets an order or an invalidation.
     pub fn wake_with(&self, waker: &std::task::Waker) {
         self.session.mailbox.wake_with(waker);
     }
 
-    /// Takes the orders of other clients. False after CLIENT KILL.
+    /// Takes the order in the mailbox, if there is one. Returns false after CLIENT KILL.
     #[must_use]
     pub fn may_live(&mut self) -> bool {
         let order = self.session.mailbox.take_order();
@@ -128,7 +128,7 @@ impl Connection {
         self.held_bytes_max.saturating_sub(self.held_bytes())
     }
 
-    /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
+    /// Adds a command of `bytes` bytes to the next job. A command that may block gets a job of its own.
     pub(super) fn add_to_batch(
         &mut self,
         _: Permit,
@@ -150,7 +150,8 @@ impl Connection {
             return self.refuse(&Refused::job_too_large("command", host.job_limits()));
         }
         if self.session.reads_stale && spec.may_write() {
-            // The job that gathers reads may get more, and those must not be stale.
+            // A write ends READONLY. Close the batch of stale reads first, because the commands that follow must not be
+            // stale.
             self.close_batch();
             self.session.reads_stale = false;
         }
@@ -180,7 +181,7 @@ impl Connection {
         self.batch.as_ref().map_or(0, |next| next.builder.bytes())
     }
 
-    /// Gives the gathered commands their slot. This must happen before anything else is answered or takes a slot.
+    /// Turns the batch into a pending job. This must happen before any later command is answered or becomes pending.
     pub(super) fn close_batch(&mut self) {
         if let Some(next) = self.batch.take() {
             let purpose = JobPurpose::Pipeline(next.builder.commands());
@@ -208,7 +209,7 @@ impl Connection {
         );
     }
 
-    /// Takes the outcome of the job at the front.
+    /// Handles the outcome of the job at the front.
     pub(super) fn settle_job(&mut self, mut run: JobRun, outcome: Outcome, host: &mut dyn Host) {
         self.reserved_bytes = 0;
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
@@ -244,7 +245,8 @@ impl Connection {
         self.release(true, host);
     }
 
-    /// The reply to the first command did not fit, and nothing was done.
+    /// Handles a job that did nothing because the reply to its first command did not fit. Returns the job to submit
+    /// next.
     fn on_reply_too_long(&mut self, mut run: JobRun, protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
         let limits = host.job_limits();
         let (had, left) = (
@@ -285,9 +287,9 @@ impl Connection {
         run.early.take(outcome, due)
     }
 
-    /// Writes the client's replies. Returns the job that must follow in the same slot.
+    /// Writes the client's replies. Returns the job that must follow at the same position in the pipeline.
     fn on_replies(&mut self, run: JobRun, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
-        // Another client has taken the long element, so the wait goes on.
+        // Another client has taken the long element that memory was reserved for, so the command blocks again.
         if matches!(replies[0], Reply::Nil | Reply::NilArray) && run.wait_ms > 0 && run.reply_bytes_min > 0 {
             return Some(JobRun {
                 reply_bytes_min: 0,
@@ -350,7 +352,8 @@ impl Connection {
         None
     }
 
-    /// A transaction is committed. The connection's own commands in it run now, between the replies of the others.
+    /// Writes the reply to a committed transaction. The commands in it that the connection runs itself run now, between
+    /// the replies of the others.
     fn splice(&mut self, own: Vec<Option<OwnedArgs>>, replies: &[Reply], protocol: Protocol) {
         let out = &mut self.output;
         Writer { out, protocol }.array(own.len());

@@ -21,11 +21,11 @@ use crate::resp::wire::refused::Refused;
 
 /// The release whose protocol Torc follows. Clients read it as three numbers.
 const VERSION: &str = "1.6.21";
-/// What a command that is answered here counts towards a turn.
+/// The steps that a command counts towards a turn if the connection answers it itself.
 const LOCAL_STEPS: usize = 256;
 
 impl Connection {
-    /// The same connection for a client of memcached, on the bucket of this name.
+    /// Turns a new connection into one for a memcached client, on the bucket of this name.
     #[must_use]
     pub fn speaking_memcached(mut self, bucket: &str) -> Self {
         self.session.keep_to(BucketChoice::Named(bucket.to_owned()));
@@ -99,7 +99,7 @@ impl Connection {
             .ok_or(Refused::of("memcached is served once all nodes are upgraded"))
     }
 
-    /// The value of a stranger's `set` is `USER KEY`.
+    /// An unauthenticated client authenticates with a `set` whose value is `USER KEY`.
     fn authenticate_memcached(&mut self, data: &[u8], host: &mut dyn Host) {
         let space = data.iter().position(|byte| *byte == b' ');
         if !host.authenticate(space.map(|at| &data[..at]), &data[space.map_or(0, |at| at + 1)..]) {

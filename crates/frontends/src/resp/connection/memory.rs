@@ -10,18 +10,18 @@ use crate::resp::wire::writer::Writer;
 
 /// Most commands of one connection that wait for their reply.
 const PENDING_MAX: usize = 1_024;
-/// Most of them whose reply may be as long as what is stored. What is expected of their length is a guess from the
-/// replies before them: this many of the longest values are in memory at once when it is wrong.
+/// Most pending commands whose reply may be as long as a stored value. Their length is guessed from earlier replies; if
+/// the guess is wrong, this many of the longest values are in memory at once.
 const AWAITED_MAX: usize = 64;
-/// Most bytes that they, their replies and replies that are not yet sent hold, or may be expected to hold, before the
-/// connection takes no more input. It is less while all connections together hold much.
+/// Most bytes that pending commands and unsent replies hold, or are expected to hold, before the connection takes no
+/// more input. The limit is lower while all connections together hold much.
 const HELD_BYTES_MAX: usize = 16 << 20;
 /// A reply of this many bytes is sent whatever the other connections hold.
 pub(super) const SHORT_REPLY_BYTES: usize = 16 << 10;
 
 impl Connection {
-    /// How much the connection may hold from now on. It starts less at a time if that is little, and long replies must
-    /// fit.
+    /// Sets the connection's memory limit. With a low limit it starts fewer commands at a time, and refuses long
+    /// replies that don't fit.
     pub fn may_hold(&mut self, bytes: usize) {
         self.held_bytes_max = bytes;
     }
@@ -31,7 +31,7 @@ impl Connection {
         self.room() > 0
     }
 
-    /// How many commands more may be under way.
+    /// How many more commands may be under way.
     pub(super) fn room(&self) -> usize {
         let expected = self.pending.awaited() * self.reply_size.bytes();
         let under_way = self.pending.bytes() + self.batch_bytes() + self.unread_bytes() + expected;
@@ -43,8 +43,8 @@ impl Connection {
             .min(PENDING_MAX.saturating_sub(self.pending.len()))
     }
 
-    /// What it holds: commands without a reply, replies and messages that are not sent, and subscriptions. The input is
-    /// the caller's.
+    /// The connection's memory: pending commands, unsent replies and messages, and subscriptions. The caller counts the
+    /// input.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let commands = self.pending.bytes() + self.batch_bytes() + self.queued_bytes() + self.parser.held_bytes();
@@ -78,7 +78,7 @@ impl Connection {
         }
     }
 
-    /// How long a reply may be that replaces the bytes which were gathered for it.
+    /// The longest reply that fits, given that it replaces the `gathered` bytes which were collected for it.
     pub(super) fn room_for_reply(&self, gathered: usize) -> usize {
         let others = self.held_bytes().saturating_sub(gathered);
         self.held_bytes_max.saturating_sub(others).max(SHORT_REPLY_BYTES)
@@ -89,11 +89,11 @@ impl Connection {
         bytes <= SHORT_REPLY_BYTES || self.held_bytes() + self.scratch.len() <= self.held_bytes_max
     }
 
-    /// Writes why there is no reply where it would begin.
+    /// Replaces the reply from `start` on with an error that says that memory is short.
     pub(super) fn refuse_reply(&mut self, is_front: bool, start: usize, has_changed: bool) {
         self.over_budget += 1;
         let out = if is_front { &mut self.output } else { &mut self.scratch };
-        // What was taken for the reply is given back too.
+        // Copying also frees the capacity that the reply took.
         *out = BytesMut::from(&out[..start]);
         let protocol = self.session.protocol;
         let words = if has_changed {
@@ -106,7 +106,7 @@ impl Connection {
         Writer { out, protocol }.error(&words);
     }
 
-    /// What a transaction holds that has begun to arrive or to run.
+    /// The memory of a transaction that is being queued or run, of the watched keys and of the backlog.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         let queued = self

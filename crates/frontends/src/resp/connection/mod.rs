@@ -48,30 +48,30 @@ use reply_size::ReplySize;
 pub struct Connection {
     session: Session,
     parser: Parser,
-    /// Only for a client of memcached, which needs no parser.
+    /// Set only for a memcached client, whose input it splits instead of the parser.
     framer: Option<Box<Framer>>,
     pending: PendingCommands,
     reply_size: ReplySize,
     batch: Option<JobBatch>,
-    /// How long the replies of its jobs were of late.
+    /// The recent size of the replies to this connection's jobs.
     job_size: ReplySize,
-    /// Reserved for the replies of the current job.
+    /// The memory reserved for the replies of the current job.
     reserved_bytes: usize,
     has_given_up: bool,
     /// How CLIENT UNBLOCK wants the blocking command to end.
     unblocked: Option<ClientOrder>,
-    /// The last job got no answer from its bucket.
+    /// True if the last job got no answer from its bucket.
     has_timed_out: bool,
     overflow: Option<Overflow>,
     unread_bytes_allowed: usize,
     has_more_messages: bool,
     backlog: Backlog,
     output: BytesMut,
-    /// Within a turn: the output from here on is not sent, because of CLIENT REPLY.
+    /// The offset from which this turn's output is dropped, because of CLIENT REPLY.
     muted_from: Option<usize>,
-    /// Replies on their way into a slot.
+    /// Buffers a reply that must wait for earlier replies.
     scratch: BytesMut,
-    /// Commands found in the input: bytes and arguments of each.
+    /// The commands that were found in the input for the current turn.
     turn: Vec<CommandSize>,
     held_bytes_max: usize,
     /// Replies refused for lack of memory, for the caller to count.
@@ -84,13 +84,13 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A client that has just connected, and shares no channels with others.
+    /// The connection of a new client that shares no state with other clients.
     #[must_use]
     pub fn new(id: u64, address: String) -> Self {
         Self::among(Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX)))), id, address)
     }
 
-    /// A client that has just connected to a node, and shares this with its other clients.
+    /// The connection of a new client, with the state that all clients of its node share.
     #[must_use]
     pub fn among(shared: Arc<Shared>, id: u64, address: String) -> Self {
         Self {
@@ -133,7 +133,7 @@ impl Connection {
         self.write_refusals();
     }
 
-    /// Takes a command's outcome.
+    /// Handles the outcome of a submitted command.
     pub fn on_outcome(&mut self, ticket: Ticket, outcome: Outcome, host: &mut impl Host) {
         self.begin_muted();
         self.settle(ticket, outcome, host);
@@ -141,7 +141,7 @@ impl Connection {
         self.end_turn(host);
     }
 
-    /// Replies in the order of the requests; what is sent is taken off by the caller.
+    /// The encoded replies, in request order. The caller removes what it has sent.
     pub fn output(&mut self) -> &mut BytesMut {
         &mut self.output
     }
@@ -152,8 +152,8 @@ impl Connection {
         self.is_closing && self.pending.is_empty()
     }
 
-    /// True if the connection is closed because what came was HTTP: a page in somebody's browser may have tried to run
-    /// commands.
+    /// True if the connection is closed because the client sent HTTP: a page in somebody's browser may have tried to
+    /// run commands.
     #[must_use]
     pub fn speaks_http(&self) -> bool {
         self.speaks_http
@@ -165,8 +165,7 @@ impl Connection {
         !self.is_closing && self.has_room() && !self.waits_for_replies()
     }
 
-    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with
-    /// them.
+    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now continue them.
     #[must_use]
     pub fn can_go_on(&self) -> bool {
         self.has_job_to_start() || self.has_refusals_to_write() || (!self.backlog.is_empty() && self.wants_input())
@@ -196,12 +195,13 @@ impl Connection {
         }
     }
 
-    /// True if the backlog can't go on before all that is under way is answered.
+    /// True if the backlog must wait until all pending commands are answered.
     fn waits_for_replies(&self) -> bool {
         self.backlog.waits() && (!self.pending.is_empty() || self.batch.is_some())
     }
 
-    /// Starts the next job if nothing is before it. Until then more commands may join it.
+    /// Ends a turn. Starts the next job if no command is pending before it; until then more commands may join its
+    /// batch.
     fn end_turn(&mut self, host: &mut dyn Host) {
         if self.pending.is_empty() {
             self.close_batch();
@@ -216,7 +216,7 @@ impl Connection {
         self.session.flush_counts();
     }
 
-    /// Does what a handler decided.
+    /// Carries out the plan that a handler has returned.
     fn carry_out(&mut self, plan: CommandPlan, bytes: usize, host: &mut dyn Host) {
         match plan {
             CommandPlan::Replied => self.keep_scratch(),
@@ -252,7 +252,7 @@ impl Connection {
             }
             CommandPlan::Pause(answer) => {
                 if matches!(answer, Answer::HostRequest(_)) {
-                    // It may change what the next commands mean.
+                    // A host request such as SWAPDB may change what the next commands mean.
                     self.backlog.push_front(Step::Wait);
                 }
                 let length = ReplyLength::Short;
@@ -272,7 +272,7 @@ impl Connection {
         }
     }
 
-    /// Handles a command that had its outcome before it took a slot.
+    /// Handles a command that the host has answered at once, before it became pending.
     fn answered(&mut self, order: OrderingKey, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
         let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
         let is_front = self.pending.is_empty();
@@ -362,7 +362,7 @@ impl Connection {
         if let Some(scope) = scope.filter(|_| self.pending.at(index).is_in_parts) {
             host.has_run(&scope);
         }
-        // It is in the reply now, or given up.
+        // What the answer had gathered is now in the reply, or was dropped.
         self.pending.hold(index, held, 0);
         if reply_length == ReplyLength::Any {
             let out = if index == 0 { &self.output } else { &self.scratch };
@@ -390,7 +390,7 @@ impl Connection {
         }
     }
 
-    /// Starts the next part of a slot's command.
+    /// Submits the next part of a pending command.
     fn start_next_part(&mut self, index: usize, next: Next, host: &mut dyn Host) {
         let ticket = Ticket(self.pending.ticket_of(index));
         let entry = self.pending.at(index);
@@ -408,7 +408,8 @@ impl Connection {
         }
     }
 
-    /// Sends replies that have come to the front, and starts what waited for a barrier or is one.
+    /// Writes the finished replies at the front, and starts a barrier that has reached the front, or the commands that
+    /// waited for one.
     fn release(&mut self, mut barrier_is_done: bool, host: &mut dyn Host) {
         loop {
             while let Some(reply) = self.pending.pop_done() {
@@ -468,7 +469,8 @@ impl Connection {
         self.keep_scratch();
     }
 
-    /// A reply that was not written to the output goes behind those that are still to come.
+    /// Queues the reply in `scratch` behind the pending commands. If there are none, it was written straight to the
+    /// output.
     fn keep_scratch(&mut self) {
         if self.pending.is_empty() {
             return;
@@ -505,7 +507,7 @@ fn order_of(command: &Command) -> OrderingKey {
     }
 }
 
-/// What the reply to a command may be. Updates may answer what was there before.
+/// How long the reply to a command may be. An update may return the previous value.
 fn length_of(command: &Command) -> ReplyLength {
     match command {
         Command::Get(_)

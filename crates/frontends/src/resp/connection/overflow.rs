@@ -27,12 +27,12 @@ impl Connection {
         self.unread_bytes_allowed = bytes;
     }
 
-    /// The bytes of output that do block them.
+    /// The unread bytes of output beyond that allowance. They count against the connection's limits.
     pub(super) fn unread_bytes(&self) -> usize {
         self.output.len().saturating_sub(self.unread_bytes_allowed)
     }
 
-    /// Runs no command that is still in the input, or comes later. `bytes_max` is what the connection could hold.
+    /// Refuses all commands that are still in the input or arrive later. `bytes_max` is the limit that the error names.
     pub fn refuse_rest(&mut self, bytes_max: usize) {
         let words = format!(
             "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that \

@@ -6,17 +6,18 @@ use super::Connection;
 use crate::resp::pubsub::subscriber::Subscriber;
 use crate::resp::wire::writer::Writer;
 
-/// No message is copied into an output that has this many bytes. Many subscribers of one message would stall the node.
+/// No message is copied into an output that already has this many bytes. Otherwise a message with many subscribers
+/// would stall the node.
 const COPIED_BYTES_MAX: usize = 512 << 10;
 
 impl Connection {
-    /// True if it has subscriptions.
+    /// True if the connection has subscriptions.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.session.subscriber.is_some()
     }
 
-    /// What the messages weigh that could be written now.
+    /// The bytes of the messages that could be written now.
     #[must_use]
     pub fn message_bytes(&self) -> usize {
         let subscriber = self
@@ -27,21 +28,24 @@ impl Connection {
         subscriber.map_or(0, Subscriber::waiting_bytes)
     }
 
-    /// What it has published for subscribers that were behind. The caller clears it when it waits for them.
+    /// The bytes that the client has published to subscribers that were behind. The caller clears this when it waits
+    /// for them.
     pub fn lead_bytes(&mut self) -> &mut usize {
         &mut self.session.lead_bytes
     }
 
-    /// True if [`Self::take_messages`] has left some. They come before the replies to further commands.
+    /// True if [`Self::take_messages`] has left messages in the inbox. They come before the replies to further
+    /// commands.
     #[must_use]
     pub fn has_more_messages(&self) -> bool {
         self.has_more_messages
     }
 
-    /// Has the next message call `waker`. False if the client reads too slowly and must be closed.
+    /// Registers `waker` for the next message. Returns false if the client reads too slowly and must be disconnected.
     #[must_use]
     pub fn listen(&mut self, waker: &Waker) -> bool {
-        // Its last replies may take for ever, and no message will be written.
+        // A closing connection drops its subscriptions: its last replies may take for ever, and no message will be
+        // written.
         if self.is_closing {
             self.session.subscriber = None;
         }

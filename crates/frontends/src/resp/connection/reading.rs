@@ -16,7 +16,8 @@ use crate::resp::wire::parser::Parsed;
 const TURN_COMMANDS_MAX: usize = 64;
 /// For fewer commands it does not pay to look ahead.
 const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
-/// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
+/// After a frame of this length, the rest of the input is copied to a new buffer. Otherwise it would keep the whole old
+/// one in memory.
 const LARGE_BYTES: usize = 256 << 10;
 /// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
 const BULK_SLACK_BYTES: usize = 1 << 20;
@@ -115,7 +116,8 @@ impl Connection {
         self.run_backlog(host);
     }
 
-    /// What is at the front of the input and no array of bulk strings.
+    /// Handles input that is not an array of bulk strings: an inline command, one that is too long, or a protocol
+    /// error.
     fn inline(&mut self, found: Option<Parsed>, input: &mut BytesMut, host: &mut dyn Host) {
         match found {
             Some(Parsed::Inline { arguments, .. }) if inline::is_http(&arguments) => {

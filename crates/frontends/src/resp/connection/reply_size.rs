@@ -1,9 +1,11 @@
-//! The estimated size of pending replies: that of the longest which the connection has had recently. A client that asks
-//! for many long values at once must not have all of them in memory before the first is sent.
+//! The estimated size of pending replies: that of the longest recent reply on the connection. A client that asks for
+//! many long values at once must not have all of them in memory before the first is sent.
 
-/// What a connection expects before it has seen any reply: half of the longest value, so that 32 of them fill it.
+/// The estimate before any reply: half of the longest value, so that 32 such replies fill the connection's memory
+/// limit.
 const BYTES_AT_FIRST: usize = 512 << 10;
-/// A shorter reply takes off one part in this many: after a hundred short ones the length is theirs.
+/// Each shorter reply lowers the estimate by this fraction. After a hundred short replies, the estimate is their
+/// length.
 const FORGOTTEN_PART: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +28,7 @@ impl ReplySize {
         self.bytes
     }
 
-    /// A reply has come.
+    /// Updates the estimate with a reply's length.
     pub(crate) fn note(&mut self, bytes: usize) {
         self.bytes = bytes.max(self.bytes - self.bytes.div_ceil(FORGOTTEN_PART));
     }

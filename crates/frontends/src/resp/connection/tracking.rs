@@ -82,7 +82,7 @@ impl Connection {
         }
     }
 
-    /// In RESP2 only a subscriber can take them.
+    /// Writes the pending invalidations. In RESP2 only a connection with subscriptions can receive them.
     pub(super) fn write_invalidations(&mut self) {
         let (out, protocol) = (&mut self.output, self.session.protocol);
         let mut writer = Writer { out, protocol };

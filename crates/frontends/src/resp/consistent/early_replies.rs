@@ -1,4 +1,4 @@
-//! Puts the replies to a pipeline into its order. If the groups of a split bucket work side by side, one may end early
+//! Restores the order of a pipeline's replies. If the groups of a split bucket run it in parallel, one may stop early
 //! while another has run later commands. Those replies wait here, and only the commands without one are sent again.
 
 use std::collections::VecDeque;
@@ -12,9 +12,9 @@ pub(crate) const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that
 
 #[derive(Debug, Default)]
 pub struct EarlyReplies {
-    /// For each command whose reply is not taken yet; empty if no reply waits.
+    /// One entry for each command whose reply is not taken yet; empty if no reply waits.
     replies: VecDeque<Option<Reply>>,
-    /// The outcomes that they are cut from.
+    /// The size of the outcomes that the waiting replies are slices of.
     bytes: usize,
 }
 
@@ -29,7 +29,8 @@ impl EarlyReplies {
         rest
     }
 
-    /// Adds the outcome of that job, and takes as many of the `due` replies as follow without a gap.
+    /// Adds the outcome of the job from [`Self::unanswered`], and takes as many of the `due` replies as follow without
+    /// a gap.
     pub fn take(&mut self, outcome: Outcome, due: usize) -> Vec<Reply> {
         if self.replies.is_empty() && !matches!(outcome, Outcome::Parts(_)) {
             return replies_in(&outcome, due);
@@ -49,7 +50,7 @@ impl EarlyReplies {
         self.take_leading()
     }
 
-    /// The same if the connection has refused the first command itself.
+    /// As [`Self::take`], when the connection has refused the first command itself with the reply `first`.
     pub(crate) fn take_with_first(&mut self, first: Reply) -> Vec<Reply> {
         self.replies.pop_front();
         [first].into_iter().chain(self.take_leading()).collect()
@@ -63,13 +64,13 @@ impl EarlyReplies {
         taken
     }
 
-    /// What it holds in memory.
+    /// The memory of the waiting replies.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes + self.replies.len() * size_of::<Reply>()
     }
 }
 
-/// No more replies than are due. A failure answers every command of the job.
+/// The replies in an outcome, at most `due` of them. A failure becomes the reply to every command of the job.
 fn replies_in(outcome: &Outcome, due: usize) -> Vec<Reply> {
     let replies = match outcome {
         Outcome::Failed(failure) => return vec![Reply::error(of_failure(failure)); due],

@@ -1,4 +1,4 @@
-//! A job for a consistent bucket, and what its replies are for.
+//! A job for a consistent bucket while it is in flight: its deadline, its reply budget, and what its replies are for.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -10,35 +10,33 @@ use torc_redis::{Job, JobBuilder};
 use crate::resp::consistent::early_replies::EarlyReplies;
 use crate::resp::wire::args::{Args, OwnedArgs};
 
-/// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of
-/// that it may be.
+/// A job with less time left is not sent to the leader. Its client then learns that it was not applied, instead of that
+/// it may have been.
 const LEFT_MS_MIN: u64 = 200;
 
-/// The most that the groups of a pipeline may answer side by side, and that may wait for earlier replies meanwhile.
-/// With longer replies a round trip for each group costs little.
+/// The most reply bytes for a pipeline that the groups of a split bucket run in parallel, including replies that wait
+/// for earlier ones. With longer replies, a round trip for each group costs little in comparison.
 pub(crate) const DIVIDED_BYTES_MAX: usize = 2 << 20;
 
 /// A job that has not been answered yet.
 #[derive(Debug)]
 pub(crate) struct JobRun {
-    /// Where it runs.
     pub bucket: BucketId,
     pub job: Job,
-    /// How long its one command may block; 0 for all other jobs.
+    /// How long the job's only command may block; 0 for all other jobs.
     pub wait_ms: u64,
-    /// When its first command came.
+    /// When the job's first command arrived.
     pub came_at: Option<Wall>,
-    /// The same for the statistics, by [`Host::time_us`](crate::resp::Host::time_us).
+    /// The arrival time for the statistics, by [`Host::time_us`](crate::resp::Host::time_us).
     pub since_us: u64,
-    /// When it was first submitted.
+    /// When the job was first submitted.
     pub since: Option<Wall>,
     /// The least memory that its replies need, as far as earlier attempts have shown.
     pub reply_bytes_min: usize,
-    /// What becomes of the replies.
     pub purpose: JobPurpose,
-    /// A follower may run it.
+    /// True if a follower may run the job, on stale data.
     pub is_stale: bool,
-    /// It need keep only the order of each slot.
+    /// True if only the commands of the same hash slot must keep their order.
     pub by_key: bool,
     pub early: EarlyReplies,
 }
@@ -46,7 +44,7 @@ pub(crate) struct JobRun {
 /// What becomes of a job's replies.
 #[derive(Debug)]
 pub(crate) enum JobPurpose {
-    /// The client gets this many. If fewer come, the rest of the job is submitted.
+    /// The client gets this many replies. If fewer come, the rest of the job is submitted again.
     Pipeline(usize),
     /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
     Mixed(Vec<Option<OwnedArgs>>),
@@ -100,14 +98,14 @@ impl JobRun {
         self.wait_ms > 0 && self.reply_bytes_min == 0
     }
 
-    /// True if the groups may work side by side in its next attempt.
+    /// True if the groups of a split bucket may run the next attempt in parallel.
     pub(crate) fn may_divide(&self) -> bool {
         let is_short = self.reply_bytes_min.max(self.early.bytes()) <= DIVIDED_BYTES_MAX;
         self.by_key && self.replies_due() > 1 && is_short
     }
 
-    /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a
-    /// whole pipeline as much time as one command, and then sends all of it again.
+    /// The call for the next attempt. If the connection's previous job has timed out, this job's deadline counts from
+    /// its arrival: a client gives a whole pipeline as much time as one command, and then sends all of it again.
     pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
         let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
         let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
@@ -138,7 +136,7 @@ impl JobRun {
         }
     }
 
-    /// What it holds in memory.
+    /// The memory of the job, its early replies and the arguments that it keeps.
     pub(crate) fn held_bytes(&self) -> usize {
         let beside = match &self.purpose {
             JobPurpose::Pipeline(_) => 0,

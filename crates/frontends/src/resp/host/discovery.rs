@@ -9,15 +9,16 @@ use torc_txn::slots::SlotRange;
 
 use crate::resp::pubsub::channels::Channels;
 
-/// One state of the cluster, as this node tells it.
+/// The cluster's topology, as this node reports it to clients.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Discovery {
     /// The names under which the node answers as a Sentinel.
     pub(crate) sentinel_names: Arc<[String]>,
-    /// It answers CLUSTER.
+    /// True if the node answers CLUSTER.
     pub(crate) is_cluster: bool,
-    /// Some Cluster clients send READONLY on every connection, and expect fresh reads from the node that they take for
-    /// the primary. A node can't know which one that is: they are never redirected.
+    /// True if READONLY has no effect. Some Cluster clients send it on every connection, and expect fresh reads from
+    /// the node that they take for the primary. A node can't know which one that is, because clients are never
+    /// redirected.
     pub(crate) ignores_readonly: bool,
     waits_for: Option<String>,
     /// The primary comes first. Nodes behind one address are one node here.
@@ -38,7 +39,7 @@ pub struct RedisNode {
     pub port: u16,
     /// Clients may be sent to it.
     pub is_ready: bool,
-    /// The node that answers has this address.
+    /// True if this is the address of the local node.
     pub is_own: bool,
 }
 

@@ -5,10 +5,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 
-/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. And to a node of release 0.2, which
-/// walks fields by a 64-bit hash, so small a number is the beginning of the walk for all but one field in a million.
+/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. Also, a node of release 0.2 walks fields
+/// by a 64-bit hash, and takes so small a number for the beginning of the walk for all but one field in a million.
 const CURSOR_BITS: u32 = 44;
-/// Names that a node remembers: 4 MiB if each is as long as a field's can be.
+/// How many field names a node caches. They take 4 MiB if each has the greatest length.
 const ENTRIES: usize = 4_096;
 
 /// Identifies a hash that is being scanned.
@@ -34,7 +34,7 @@ impl Walked {
     }
 }
 
-/// Any node must give the same, so this is FNV-1a, finished by multiplication.
+/// FNV-1a, finished by multiplication. Every node must compute the same digest.
 fn digest(seed: u64, bytes: &[u8]) -> u64 {
     let mut hash = seed;
     for &byte in bytes {
@@ -44,7 +44,8 @@ fn digest(seed: u64, bytes: &[u8]) -> u64 {
     hash ^ hash >> 29
 }
 
-/// The hash is part of it: where a page begins tells of the name, and a client may not read every bucket.
+/// A cached field name. It records its hash, because where a page begins reveals something about the name, and a client
+/// may not read every bucket.
 #[derive(Clone, Debug)]
 struct Entry {
     hash: Walked,
@@ -52,7 +53,8 @@ struct Entry {
     name: Bytes,
 }
 
-/// A cache for all connections of a node. A new name takes the slot of an old one.
+/// A cache of field names by cursor, for all connections of a node. A new name replaces an old one that collides with
+/// it.
 #[derive(Debug)]
 pub struct HashCursors(Mutex<Vec<Option<Entry>>>);
 
@@ -63,7 +65,7 @@ impl Default for HashCursors {
 }
 
 impl HashCursors {
-    /// A client was given the cursor of this field.
+    /// Remembers the field whose cursor a client was given.
     pub(crate) fn remember(&self, hash: Walked, field: &[u8]) {
         // A slice would keep the whole message that the name came in.
         let name = Bytes::copy_from_slice(field);

@@ -1,15 +1,14 @@
-//! Errands: what a connection asks of its host because the core's commands can't do it. The outcome is
-//! `Outcome::Replies`.
+//! Work that a connection asks of its host because the core has no command for it. The outcome is `Outcome::Replies`.
 
 use bytes::Bytes;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum HostRequest {
-    /// SWAPDB. It answers OK or an error.
+    /// SWAPDB. The reply is OK or an error.
     SwapDatabases(u8, u8),
-    /// Sets `notify-keyspace-events` for the cluster, and answers likewise.
+    /// Sets `notify-keyspace-events` for the cluster. The reply is OK or an error.
     SetEvents(u16),
-    /// MIGRATE.
+    /// Sends commands to another server, for MIGRATE.
     Send(RemoteCommands),
 }
 

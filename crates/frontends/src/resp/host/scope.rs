@@ -18,9 +18,9 @@ pub struct Scope {
     pub keeps_siblings: bool,
     /// The connection's quorums.
     pub options: Options,
-    /// Which command it is.
+    /// The command's name.
     pub command: &'static str,
-    /// When it came.
+    /// When the command arrived.
     pub since: Wall,
 }
 
@@ -38,7 +38,7 @@ impl Scope {
         })
     }
 
-    /// Writes a string whatever was there.
+    /// Writes a string, replacing whatever the key held.
     pub fn set(&self, key: Bytes, data: Bytes, ttl: Ttl) -> Command {
         let context = if self.keeps_siblings {
             PutContext::ReadFirst
@@ -63,7 +63,7 @@ impl Scope {
         })
     }
 
-    /// A look at a key.
+    /// Reads the wanted part of a Redis key.
     pub fn view(&self, key: Bytes, want: Want) -> Command {
         Command::View(ViewKey {
             target: self.target(key),

@@ -1,6 +1,6 @@
 //! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message
-//! into each subscriber's inbox, and learns how far ahead of them it is. Unread messages are bounded per inbox and in
-//! total.
+//! into each subscriber's inbox, and learns whether subscribers are falling behind. Unread messages are bounded per
+//! inbox and in total.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,21 +25,23 @@ const SUBSCRIPTION_BYTES: usize = 384;
 
 /// A message's memory beyond its channel and text.
 pub(super) const MESSAGE_BYTES: usize = 128;
-/// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
+/// Most bytes of messages that a subscriber may leave unread. Beyond that its connection is closed, so that it knows it
+/// has lost messages.
 pub(super) const UNREAD_BYTES_MAX: usize = 32 << 20;
 /// How far all messages may exceed their bound, so that the inboxes are searched only once per this many bytes.
 const UNREAD_BYTES_SLACK: usize = 4 << 20;
-/// A subscriber for which no more bytes wait is not behind. Neither it nor its publishers wait for those that are.
+/// A subscriber with at most this many unread bytes is not behind. Neither it nor its publishers wait for subscribers
+/// that are.
 pub const SHORT_INBOX_BYTES: usize = 16 << 10;
 
-/// What became of a message.
+/// The result of delivering one message at this node.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Delivered {
     /// How many subscriptions got it.
     pub subscribers: usize,
-    /// Those, and the ones whose users lack the channel's grant.
+    /// How many subscriptions matched, including those whose users lack the channel's grant.
     pub visited: usize,
-    /// The most that it has added for a subscriber that is behind.
+    /// The most bytes that the message has added to the inbox of a subscriber that is behind.
     pub lead_bytes: usize,
 }
 
@@ -57,23 +59,23 @@ pub(crate) enum SubscriptionKind {
 /// The subscriptions of all connections of a node.
 #[derive(Debug)]
 pub struct Channels {
-    /// What the other nodes know of them, and this one of theirs.
+    /// The subscriptions and clients of the whole cluster.
     pub roster: SubscriptionRegistry,
-    /// Of all subscriptions.
+    /// The most memory that all subscriptions together may hold.
     bytes_max: usize,
     unread_bytes_max: AtomicUsize,
     table: Mutex<Table>,
-    /// What the messages in all inboxes hold. Each counts once.
+    /// The bytes of all unread messages. A message in several inboxes counts once.
     unread: Arc<AtomicUsize>,
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    /// By kind, name and the number of the connection.
+    /// The subscribers' inboxes, by kind of subscription, name and client id.
     listeners: [BTreeMap<Bytes, BTreeMap<u64, Arc<Inbox>>>; 3],
     bytes: usize,
     patterns_weight: usize,
-    /// What all messages so far have held. It tells their age.
+    /// The total bytes of all messages delivered so far. Its value at a message's delivery tells the message's age.
     position: u64,
 }
 
@@ -91,12 +93,12 @@ impl Channels {
         }
     }
 
-    /// Unread messages may hold no more than this either.
+    /// Lowers the limit on all unread messages to `bytes_max`, if it is higher.
     pub fn limit_unread(&self, bytes_max: usize) {
         self.unread_bytes_max.fetch_min(bytes_max, Ordering::Relaxed);
     }
 
-    /// What they hold.
+    /// The bytes of all unread messages.
     #[must_use]
     pub fn unread_bytes(&self) -> usize {
         self.unread.load(Ordering::Relaxed)
@@ -107,7 +109,7 @@ impl Channels {
         self.deliver_within(channel, text, &mut { usize::MAX })
     }
 
-    /// Gives them one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an
+    /// Delivers one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an
     /// application that listens to `*` may not expect it.
     pub(crate) fn deliver_event(&self, channel: &[u8], text: &[u8]) {
         let mut steps = if self.roster.has_sentinel_clients() {
@@ -118,7 +120,7 @@ impl Channels {
         self.deliver_within(channel, text, &mut steps);
     }
 
-    /// As [`Self::deliver`], but patterns are tried only while there are steps, which it counts off.
+    /// As [`Self::deliver`], but matching patterns uses up `steps`, and no pattern is tried once they run out.
     pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
         let (kind, channel) = channel
             .strip_prefix(SHARD_CHANNEL_PREFIX)
@@ -178,8 +180,8 @@ impl Channels {
         }
     }
 
-    /// If all messages hold too much, the subscribers of the oldest lose theirs. A prompt reader has only new ones,
-    /// however long.
+    /// If unread messages exceed their limit, empties the inboxes that hold the oldest ones. A prompt reader is spared,
+    /// because its messages are new, however long they are.
     fn make_room(&self, table: &Table) {
         let bytes_max = self.unread_bytes_max.load(Ordering::Relaxed);
         if self.unread_bytes() > bytes_max.saturating_add(UNREAD_BYTES_SLACK) {

@@ -12,8 +12,8 @@ const MISNAMED_EVENTS: [&[u8]; 4] = [
     b"failover-end-for-timeout",
 ];
 
-/// Sentinel's clients need no grant, and don't connect if a subscription is refused. A subscriber still gets only the
-/// messages that its grants cover.
+/// The grant needed to subscribe to a channel. Sentinel's events need none, because its clients don't connect if a
+/// subscription is refused. A subscriber still gets only the messages that its grants cover.
 pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
     if MISNAMED_EVENTS.contains(&channel) {
         Need::Key
@@ -22,7 +22,8 @@ pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
     }
 }
 
-/// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
+/// The grant needed to subscribe to a pattern. Patterns for Sentinel's events need none: node-redis sends `[-+]sdown`
+/// and the like, and older releases of Lettuce send `*`.
 pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], registry: &SubscriptionRegistry) -> Need<'a> {
     let is_for_events = match pattern {
         b"*" => registry.has_sentinel_clients(),

@@ -1,12 +1,8 @@
-//! The roster: the subscriptions and connections of the whole cluster. Clients take Torc for one Redis, and act on its
-//! counts: socket.io waits for as many answers as NUMSUB reports, and BullMQ finds its workers in CLIENT LIST.
+//! The subscription registry: the subscriptions and connections of the whole cluster. Clients take Torc for one Redis,
+//! and act on its counts: socket.io waits for as many answers as NUMSUB reports, and BullMQ finds its workers in CLIENT
+//! LIST.
 //!
-//! This node's go into its presence table, and its peers' tables are kept here. A key is a tag and a name:
-//! ```text
-//! 0, 1 or 2 (a `SubscriptionKind`) | name → the number of subscribers, u64 LE
-//! 3 | client id, u64 BE → "address name"        4                     → nothing: Sentinel has clients
-//! 5 | client id, u64 BE → user                  6 | client id, u64 BE → nothing: the client has subscriptions
-//! ```
+//! The core replicates this node's entries to its peers, whose tables are kept here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,23 +19,29 @@ use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::mutex::lock;
 use crate::resp::pubsub::channels::{NAME_BYTES_MAX, SubscriptionKind, pattern_steps};
 
+// The key of an entry is a tag byte and a name:
+//   0, 1 or 2 (a `SubscriptionKind`) | channel or pattern → the number of subscribers, u64 LE
+//   3 | client id, u64 BE → "address name"
+//   4                     → nothing: Sentinel has clients
+//   5 | client id, u64 BE → user
+//   6 | client id, u64 BE → nothing: the client has subscriptions
 const PATTERN: u8 = SubscriptionKind::Pattern as u8;
 const CLIENT: u8 = 3;
 const SENTINEL: u8 = 4;
 const USER: u8 = 5;
 const SUBSCRIBER: u8 = 6;
-/// A peer's entry's memory beyond its key and value: a slot in two maps.
+/// The memory that a peer's entry takes beyond its key and value: an entry in each of two maps.
 const ENTRY_BYTES: usize = 256;
-/// An address and a client's name.
+/// The longest value: a client's address and name.
 const VALUE_BYTES_MAX: usize = 2 * NAME_BYTES_MAX;
 
-/// Shared by all threads of a node.
+/// This node's changes that are not yet replicated, and its peers' tables. All threads of a node share it.
 #[derive(Debug)]
 pub struct SubscriptionRegistry {
     own: Mutex<Unsent>,
     others: Mutex<Others>,
     has_sentinel_clients: AtomicBool,
-    /// A client of this node has been a user's.
+    /// True once a client of this node has authenticated as a named user.
     has_users: AtomicBool,
 }
 
@@ -62,7 +64,7 @@ struct Others {
 }
 
 impl SubscriptionRegistry {
-    /// A roster whose peers' tables may hold `bytes_max`.
+    /// A registry whose peers' tables may hold `bytes_max` in total.
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
             own: Mutex::default(),
@@ -75,30 +77,30 @@ impl SubscriptionRegistry {
         }
     }
 
-    /// They may hold no more than this either.
+    /// Lowers the limit on the peers' tables to `bytes_max`, if it is higher.
     pub fn limit(&self, bytes_max: usize) {
         let others = &mut *lock(&self.others);
         others.bytes_max = others.bytes_max.min(bytes_max);
     }
 
-    /// What they hold.
+    /// The memory that the peers' tables hold.
     #[must_use]
     pub fn bytes(&self) -> usize {
         lock(&self.others).bytes
     }
 
-    /// A client of this node has connected, or has another name.
+    /// Records that a client of this node has connected or changed its name.
     pub fn note_client(&self, id: u64, address: &str, name: &str) {
         self.change(key(CLIENT, &id.to_be_bytes()), Some(format!("{address} {name}").into()));
     }
 
-    /// It has gone.
+    /// Records that a client of this node has disconnected.
     pub fn forget_client(&self, id: u64) {
         self.change(key(CLIENT, &id.to_be_bytes()), None);
         self.note_user(id, None);
     }
 
-    /// Sets whose a client of this node is. The default user is not passed on.
+    /// Records the user of a client of this node. The default user is not replicated.
     pub(crate) fn note_user(&self, id: u64, user: Option<&str>) {
         let user = user.filter(|user| is_user_name(user));
         if user.is_some() {
@@ -109,7 +111,7 @@ impl SubscriptionRegistry {
         }
     }
 
-    /// A client of this node begins or ceases to have subscriptions.
+    /// Records whether a client of this node has subscriptions.
     pub(crate) fn note_subscriber(&self, id: u64, is_subscriber: bool) {
         self.change(key(SUBSCRIBER, &id.to_be_bytes()), is_subscriber.then(Bytes::new));
         let own = &mut lock(&self.own).subscribers;
@@ -120,7 +122,7 @@ impl SubscriptionRegistry {
         };
     }
 
-    /// Those of all nodes.
+    /// The ids of the clients that have subscriptions, at all nodes.
     pub(crate) fn subscriber_ids(&self) -> BTreeSet<u64> {
         let mut ids = lock(&self.own).subscribers.clone();
         let others = lock(&self.others);
@@ -135,8 +137,8 @@ impl SubscriptionRegistry {
         self.change(key(kind as u8, name), value);
     }
 
-    /// Somebody uses this cluster through Sentinel. Each node that hears of it says so too, so the news outlives any
-    /// one of them.
+    /// Records that a client uses this cluster through Sentinel. Each node that hears of it repeats it, so the fact
+    /// outlives any one node.
     pub(crate) fn note_sentinel_client(&self) {
         if !self.has_sentinel_clients.swap(true, Ordering::Relaxed) {
             self.change(key(SENTINEL, b""), Some(Bytes::new()));
@@ -184,7 +186,7 @@ impl SubscriptionRegistry {
             if let Some(before) = table.remove(&key) {
                 others.subtract(&key, &before);
             }
-            // What a later release adds is passed over.
+            // Entries that only a later release understands are ignored.
             let Some(value) = value.filter(|value| is_known(&key, value)) else {
                 continue;
             };
@@ -209,7 +211,7 @@ impl SubscriptionRegistry {
         others.sums.get(&key(kind as u8, name)).map_or(0, |sum| *sum as usize)
     }
 
-    /// How many of their subscriptions of patterns match a channel. The work is added to `steps`.
+    /// How many pattern subscriptions at the other nodes match a channel. The work is added to `steps`.
     pub(crate) fn matching(&self, channel: &[u8], steps: &mut usize) -> usize {
         let others = lock(&self.others);
         *steps += others.patterns_steps;
@@ -225,14 +227,14 @@ impl SubscriptionRegistry {
             .collect()
     }
 
-    /// The clients of the other nodes: number, address and name.
+    /// The clients of the other nodes: id, address and name.
     pub(crate) fn clients(&self) -> Vec<(u64, String, String)> {
         let others = lock(&self.others);
         let entries = others.tables.values().flat_map(|table| tagged(table, CLIENT));
         entries.filter_map(|(key, value)| client(key, value)).collect()
     }
 
-    /// Their users, by number.
+    /// The users of the other nodes' clients, by client id.
     pub(crate) fn users(&self) -> BTreeMap<u64, Arc<str>> {
         let others = lock(&self.others);
         let entries = others.tables.values().flat_map(|table| tagged(table, USER));

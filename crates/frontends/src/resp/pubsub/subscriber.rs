@@ -13,12 +13,12 @@ use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
-/// What was published. It counts in a sum until its last subscriber has it.
+/// A published message, shared by all inboxes. Its bytes count in `sum` until the last subscriber has taken it.
 #[derive(Debug)]
 pub(super) struct Content {
     channel: Box<[u8]>,
     text: Box<[u8]>,
-    /// Less for older ones.
+    /// The node's delivery position when the message was published. Older messages have lower positions.
     position: u64,
     /// Its memory, including its entries in all inboxes.
     bytes: usize,
@@ -48,13 +48,13 @@ impl Drop for Content {
 #[derive(Debug)]
 pub(super) struct Message {
     pub kind: SubscriptionKind,
-    /// What they have subscribed to.
+    /// The channel or pattern that they have subscribed to.
     pub name: Bytes,
     pub content: Arc<Content>,
 }
 
 impl Message {
-    /// What it counts for each of them.
+    /// The bytes that the message counts in each inbox.
     pub(crate) fn weight(&self) -> usize {
         MESSAGE_BYTES + self.name.len() + self.content.channel.len() + self.content.text.len()
     }
@@ -71,7 +71,8 @@ pub(super) struct Inbox(Mutex<Mail>);
 
 #[derive(Debug)]
 struct Mail {
-    /// The subscriptions of Sentinel's clients may cover more than these allow.
+    /// Each message is checked against these rights, because Sentinel's clients may subscribe to more than they may
+    /// read.
     rights: Rights,
     messages: VecDeque<Arc<Message>>,
     bytes: usize,
@@ -80,7 +81,7 @@ struct Mail {
 }
 
 impl Mail {
-    /// The connection will be closed, so nobody will read what waits.
+    /// Drops all messages and marks the loss. The connection will be closed, so nobody would read them.
     fn lose(&mut self) {
         (self.messages, self.bytes, self.has_lost) = (VecDeque::new(), 0, true);
         self.wake();
@@ -121,7 +122,7 @@ impl Inbox {
         }))
     }
 
-    /// Leaves a message, and says how many bytes wait now; `None` if the connection may not have it.
+    /// Adds a message, and returns the inbox's unread bytes; `None` if the client lacks the channel's grant.
     pub(crate) fn put(&self, message: &Arc<Message>) -> Option<usize> {
         let mut waiting = self.waiting();
         if !message.is_for(&waiting.rights) {
@@ -137,7 +138,7 @@ impl Inbox {
         Some(waiting.bytes)
     }
 
-    /// Loses all messages if the first lies before this position.
+    /// Drops all messages if the oldest was published before this position.
     pub(crate) fn lose_if_before(&self, position: u64) {
         let mut waiting = self.waiting();
         if waiting
@@ -154,19 +155,19 @@ impl Inbox {
     }
 }
 
-/// A connection that has subscriptions. They end when this is dropped.
+/// One connection's subscriptions. They end when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     id: u64,
     channels: Arc<Channels>,
     inbox: Arc<Inbox>,
-    /// By kind.
+    /// The subscribed channels and patterns, by kind.
     names: [BTreeSet<Bytes>; 3],
     bytes: usize,
 }
 
 impl Subscriber {
-    /// The connection of this number, before its first subscription.
+    /// The subscriber for the client with this id, without subscriptions yet.
     pub(crate) fn new(id: u64, channels: Arc<Channels>, rights: Rights) -> Self {
         channels.roster.note_subscriber(id, true);
         Self {
@@ -178,17 +179,18 @@ impl Subscriber {
         }
     }
 
-    /// What it has subscribed to.
+    /// The subscribed names of one kind.
     pub(crate) fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Bytes> {
         &self.names[kind as usize]
     }
 
-    /// Its user may have got more grants.
+    /// Updates the rights that messages are checked against, since the user may have gained grants.
     pub(crate) fn set_rights(&self, rights: Rights) {
         self.inbox.waiting().rights = rights;
     }
 
-    /// The connection has another user. False if those rights don't cover its subscriptions.
+    /// Switches to another user's rights, and drops the messages that they forbid. Returns false if they don't cover
+    /// the subscriptions.
     pub(crate) fn pass_to(&self, rights: &Rights) -> bool {
         {
             let waiting = &mut *self.inbox.waiting();
@@ -211,7 +213,7 @@ impl Subscriber {
         self.bytes
     }
 
-    /// What waits in its inbox. That counts in full: the others who share it may have read it.
+    /// The bytes in the inbox. Shared messages count in full, because the other subscribers may have read them already.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.inbox.waiting().bytes
     }
@@ -243,7 +245,8 @@ impl Subscriber {
         }
     }
 
-    /// Has the next message wake a task. False if the client is too far behind, given the bytes still in its output.
+    /// Registers a waker for the next message. Returns false if the client is too far behind, counting the bytes still
+    /// in its output.
     pub(crate) fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
         let mut waiting = self.inbox.waiting();
         waiting.waker.get_or_insert_with(|| waker.clone());

@@ -46,7 +46,8 @@ impl BucketChoice {
         Self::Named(access::bucket_named_in(args))
     }
 
-    /// The name that it stands for now, of a bucket that need not exist. `None` for a number out of range.
+    /// The name of the chosen bucket in this catalog. The bucket need not exist. `None` for a database number out of
+    /// range.
     pub(crate) fn name<'a>(&'a self, catalog: &'a Catalog) -> Option<&'a str> {
         match self {
             Self::Database(number) => catalog.database(*number).map(|name| &**name),
@@ -55,7 +56,7 @@ impl BucketChoice {
     }
 
     /// # Errors
-    /// It can't be chosen.
+    /// The database number is out of range, or the named bucket does not exist or holds DynamoDB's tables.
     pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), Refused> {
         // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
         if !matches!(self, Self::Database(number) if catalog.database(*number).is_some()) {
@@ -64,10 +65,10 @@ impl BucketChoice {
         Ok(())
     }
 
-    /// The bucket that it stands for now.
+    /// The chosen bucket in this catalog.
     ///
     /// # Errors
-    /// There is none.
+    /// There is no such bucket, or it holds DynamoDB's tables.
     pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
             Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,

@@ -3,8 +3,8 @@
 use crate::requests::{Operation, Verdict};
 use crate::resp::session::Session;
 
-/// A connection's last requests that were done, while they are of one operation. Threads would slow one another if each
-/// were added to the node's counts.
+/// A connection's latest run of successful requests of one operation, not yet added to the node's counts. Adding each
+/// request at once would make the threads contend for the counters.
 #[derive(Debug, Default)]
 pub(crate) struct DoneRequests(Option<(Operation, u64)>);
 

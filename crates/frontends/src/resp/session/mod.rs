@@ -32,7 +32,7 @@ use crate::resp::wire::writer::Protocol;
 /// A connection's state between commands.
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// As the shell numbered it.
+    /// The client's id, which the server assigns.
     pub id: u64,
     /// The client's address.
     pub address: String,
@@ -49,7 +49,7 @@ pub(crate) struct Session {
     pub options: Options,
     /// READONLY: followers may answer its reads.
     pub reads_stale: bool,
-    /// Nodes that hold the last acknowledged write.
+    /// How many nodes hold the connection's last acknowledged write, for WAIT.
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
     pub transaction: Option<Transaction>,
@@ -66,16 +66,16 @@ pub(crate) struct Session {
     pub tracking: Option<Box<Tracking>>,
     /// Its subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
-    /// The work of this turn. A step takes some nanoseconds, like matching one byte of a pattern.
+    /// The work done in this turn, in steps. A step takes some nanoseconds, like matching one byte of a pattern.
     pub steps: usize,
-    /// What it has published for subscribers that were behind, since it last waited for them.
+    /// The bytes that the client has published to subscribers that were behind, since it last waited for them.
     pub lead_bytes: usize,
-    /// What it has sent as a stranger.
+    /// The bytes that the client has sent while unauthenticated.
     pub unauthenticated_bytes: usize,
-    /// How many it has shown in a row.
+    /// How many wrong keys the client has sent in a row.
     pub wrong_keys: u8,
     choice: BucketChoice,
-    /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
+    /// The chosen bucket, cached with the catalog in which it was found. A catalog is replaced as a whole, and rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
 }
 
@@ -85,7 +85,7 @@ pub(crate) enum Replying {
     On,
     Off,
     SkipsNext,
-    /// That command is under way.
+    /// The command whose reply is skipped is under way.
     Skips,
 }
 
@@ -124,7 +124,7 @@ impl Session {
         }
     }
 
-    /// As if just connected (RESET).
+    /// Returns to the state of a new connection, for RESET.
     pub(crate) fn reset(&mut self) {
         self.flush_counts();
         let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.shared));
@@ -189,7 +189,8 @@ impl Session {
         bucket.filter(|bucket| host.identity().rights.may_see(&bucket.name))
     }
 
-    /// As [`Self::consistent_bucket`], for commands that need no grant: to them a forbidden bucket is not there.
+    /// As [`Self::consistent_bucket`], but `None` if the client may not read the bucket. For commands that need no
+    /// grant.
     pub(crate) fn readable_consistent_bucket(&mut self, host: &dyn Host) -> Option<BucketId> {
         let bucket = self.consistent_bucket(host.catalog())?;
         access::has(host, Need::Read(self.bucket_name(host.catalog()))).then_some(bucket)
@@ -201,12 +202,13 @@ impl Session {
         (bucket.mode == Mode::Consistent).then_some(bucket.id)
     }
 
-    /// True if the groups of the chosen bucket may work side by side on a pipeline.
+    /// True if the chosen bucket is split, and its groups may run a pipeline in parallel.
     pub(crate) fn pipelines_by_key(&mut self, catalog: &Arc<Catalog>) -> bool {
         (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && bucket.pipeline_order == PipelineOrder::Key)
     }
 
-    /// The refusal of what only a consistent bucket can do. It names one that the client may see, and the ways to it.
+    /// The error for a command that only a consistent bucket supports. It suggests one that the client may see, and
+    /// says how to select it.
     pub(crate) fn needs_agreement(&self, what: &str, host: &dyn Host) -> Refused {
         let (catalog, rights) = (host.catalog(), &host.identity().rights);
         let own = match self.choice.bucket(catalog) {
@@ -229,7 +231,7 @@ impl Session {
         ))
     }
 
-    /// True if it has subscriptions in RESP2, where a client can't tell replies from messages.
+    /// True if the connection has subscriptions in RESP2, where a client can't tell replies from messages.
     pub(crate) fn only_listens(&self) -> bool {
         self.subscriber.is_some() && self.protocol == Protocol::Resp2
     }

@@ -13,7 +13,7 @@ pub struct Shared {
     pub channels: Arc<Channels>,
     pub mailboxes: Mailboxes,
     pub statistics: Statistics,
-    /// The other protocols count here too.
+    /// The node's request counts, which the other protocols add to as well.
     pub requests: RequestCounts,
     pub tracker: Arc<Tracker>,
 }

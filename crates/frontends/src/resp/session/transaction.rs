@@ -14,29 +14,29 @@ pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
 /// What MULTI has queued.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    /// The commands. There may be a million, and a vector that grows would move them all in one turn.
+    /// The queued commands. There may be a million, and a vector that grows would move them all in one turn.
     pub commands: LinkedList<OwnedArgs>,
-    /// What they weigh.
+    /// The memory of the queued commands, including overhead.
     pub bytes: usize,
     /// The bytes of their arguments.
     pub words_bytes: usize,
-    /// One was refused: EXEC will be.
+    /// True if a command was refused, so that EXEC will be too.
     pub is_refused: bool,
-    /// Only at a secured node.
+    /// `None` at an unsecured node.
     pub checked: Option<Box<Checked>>,
 }
 
-/// What the commands of a transaction were checked against.
+/// The state against which the grants of a transaction's commands were checked.
 #[derive(Debug)]
 pub(crate) struct Checked {
-    /// As it was at MULTI.
+    /// The catalog at the time of MULTI.
     pub catalog: Arc<Catalog>,
-    /// What the last SELECT or TORC.USE among them will choose.
+    /// The bucket that the last queued SELECT or TORC.USE will choose.
     pub choice: Option<BucketChoice>,
 }
 
 impl Transaction {
-    /// The bucket of its next command, if that is not the connection's.
+    /// The bucket in which the next queued command will run, if that is not the connection's.
     pub(crate) fn choice(&self) -> Option<&BucketChoice> {
         self.checked.as_ref()?.choice.as_ref()
     }
@@ -48,7 +48,7 @@ impl Transaction {
         Some(command)
     }
 
-    /// Forgets what is queued: EXEC will be refused.
+    /// Drops the queued commands, and makes EXEC fail.
     pub(crate) fn give_up(&mut self) {
         *self = Self {
             is_refused: true,

@@ -10,7 +10,7 @@ use crate::resp::wire::args::Args;
 
 /// Most bytes that a connection's watched keys may hold.
 pub(crate) const WATCHED_BYTES_MAX: usize = 1 << 20;
-/// What a key holds beside its name.
+/// The memory of a watched key beyond its name.
 const KEY_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Watches {
 }
 
 impl Watches {
-    /// What they hold in memory.
+    /// The memory of the watched keys.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -48,7 +48,7 @@ impl Watches {
         }
     }
 
-    /// A WATCH has failed. The client may have sent EXEC already, and that must not pass.
+    /// Records that a WATCH has failed. The client may have sent EXEC already, which must then fail too.
     pub(crate) fn fail(&mut self) {
         self.has_failed = true;
     }

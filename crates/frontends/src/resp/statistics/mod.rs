@@ -1,7 +1,7 @@
 //! What a node counts of its Redis clients' commands, for INFO, SLOWLOG and LATENCY.
 //!
 //! A command's time runs from its arrival to its reply, so it includes the disk and the other nodes. Clocks are read
-//! once in a turn, so a command that is answered from memory counts as taking none. So does one that may block.
+//! once in a turn, so a command that is answered from memory counts as taking no time. So does a blocking command.
 
 mod slow_log;
 
@@ -18,13 +18,13 @@ pub(crate) use slow_log::{SlowCommand, SlowLog, Spike};
 
 /// Bucket n of a histogram counts times of up to 2^n microseconds.
 const BUCKETS: usize = 26;
-/// Scripts can make up errors.
+/// The kinds of errors are bounded, because scripts can invent any number of them.
 const ERROR_KINDS_MAX: usize = 128;
 const ERROR_KIND_BYTES_MAX: usize = 32;
 
 #[derive(Debug)]
 pub struct Statistics {
-    /// By the command's number.
+    /// Indexed by the command's number in the command table.
     commands: Box<[Counts]>,
     errors: Mutex<BTreeMap<String, u64>>,
     totals: [AtomicU64; Total::MemcachedSets as usize + 1],
@@ -48,7 +48,7 @@ pub enum Total {
 pub(crate) struct Counts {
     pub histogram: [AtomicU64; BUCKETS],
     pub time_us: AtomicU64,
-    /// Refused before they began. These are not among the calls.
+    /// Commands that were refused before they began. They don't count as calls.
     pub rejected: AtomicU64,
     pub failed: AtomicU64,
 }
@@ -65,7 +65,7 @@ impl Counts {
         self.histogram.iter().map(|count| count.load(Relaxed)).sum()
     }
 
-    /// For each bucket with calls: its bound, and the calls up to that.
+    /// The cumulative histogram, without the steps that add no calls.
     pub(crate) fn cumulative(&self) -> Vec<HistogramStep> {
         let (counts, mut sum) = (self.histogram.iter().map(|count| count.load(Relaxed)), 0);
         let add = |(bucket, count): (usize, u64)| {
@@ -102,7 +102,7 @@ impl Statistics {
         self.totals[total as usize].load(Relaxed)
     }
 
-    /// SLOWLOG begins with the commands that take this long.
+    /// Sets the time from which a command enters the slow log.
     pub fn set_slow_us(&self, time_us: i64) {
         self.slow_log.slow_us.store(time_us, Relaxed);
     }
@@ -146,7 +146,7 @@ impl Statistics {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ReplyKind<'a> {
     Error(&'a [u8]),
-    /// How many values it has found, and how many it has not.
+    /// How many values the command has found, and how many were absent.
     Found {
         hits: u64,
         misses: u64,
@@ -174,7 +174,7 @@ impl<'a> ReplyKind<'a> {
         }
     }
 
-    /// The same for a reply that is written already.
+    /// Classifies a reply that is already encoded.
     #[inline]
     pub(crate) fn of_bytes(spec: &CommandSpec, reply: &'a [u8]) -> Self {
         match reply {
@@ -203,7 +203,8 @@ impl<'a> ReplyKind<'a> {
     }
 }
 
-/// A connection's last commands, while they are alike. Threads would slow one another if each command were added.
+/// A connection's latest run of identical commands with equal times, not yet added to the node's statistics. Adding
+/// each command at once would make the threads contend for the counters.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     /// The command's number in the command table.

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use crate::resp::mutex::lock;
 
-/// As in Redis.
+/// The limits on the words of a slow command and on the history of spikes, as in Redis.
 const WORDS_MAX: usize = 32;
 const WORD_BYTES_MAX: usize = 128;
 const SPIKES_MAX: usize = 160;
@@ -28,7 +28,7 @@ pub(crate) struct Kept {
     /// The newest first, each with its id.
     pub commands: VecDeque<(u64, SlowCommand)>,
     next_id: u64,
-    /// Seconds since 1970 and milliseconds, the oldest first.
+    /// The oldest first.
     pub spikes: VecDeque<Spike>,
     pub spike_ms_max: u64,
 }
@@ -46,7 +46,7 @@ pub(crate) struct SlowCommand {
     pub at_seconds: u64,
     pub time_us: u64,
     pub words: Vec<Vec<u8>>,
-    /// Who may not read it is shown only the command's name.
+    /// The command's bucket. A client that may not read it is shown only the command's name.
     pub bucket: String,
     pub address: String,
     pub client_name: String,
@@ -79,7 +79,7 @@ impl Default for SlowLog {
 }
 
 impl SlowLog {
-    /// Up to 4 KB each.
+    /// The greatest `slowlog-max-len`. Each entry takes up to 4 KB.
     pub(crate) const LENGTH_MAX: i64 = 4_096;
 
     pub(crate) fn kept(&self) -> MutexGuard<'_, Kept> {

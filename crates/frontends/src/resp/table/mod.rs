@@ -1,5 +1,6 @@
-//! The command table. Data commands are described by `torc_redis`; this table adds the handlers that available buckets
-//! have for some of them, and the commands that a connection runs itself. One hash look-up finds a name.
+//! The command table: each command's name, arity, flags, keys and required grant. Data commands are described by
+//! `torc_redis`; this table adds the commands that a connection runs itself. One hash look-up finds a name. The
+//! handlers are in `commands/handlers.rs`.
 
 pub(crate) mod needs;
 pub(crate) mod unsupported;
@@ -22,29 +23,29 @@ pub(crate) const WRITE: u32 = flags::WRITE as u32;
 pub(crate) const READ: u32 = flags::READ as u32;
 /// Constant time.
 pub(crate) const FAST: u32 = flags::FAST as u32;
-/// It runs a script.
+/// Runs a script.
 pub(crate) const SCRIPT: u32 = flags::SCRIPT as u32;
-/// In a consistent bucket it goes into a job.
+/// A data command: in a consistent bucket it goes into a job.
 pub(crate) const DATA: u32 = 1 << 8;
-/// It goes into the job of a transaction, although the connection runs it otherwise.
+/// Inside a transaction the command goes into the job; outside, the connection runs it itself.
 pub(crate) const IN_JOB: u32 = 1 << 9;
-/// It may wait for other clients.
+/// May block until another client writes.
 pub(crate) const BLOCKING: u32 = 1 << 10;
-/// MULTI does not queue it.
+/// Runs at once inside MULTI, instead of being queued.
 pub(crate) const AT_ONCE: u32 = 1 << 11;
-/// MULTI refuses it.
+/// Not allowed inside MULTI.
 pub(crate) const NO_MULTI: u32 = 1 << 12;
-/// It begins only when all commands before it are answered.
+/// Starts only once all earlier commands of the connection are answered.
 pub(crate) const IN_TURN: u32 = 1 << 13;
-/// A subscriber may send it in RESP2.
+/// Allowed on a RESP2 connection that has subscriptions.
 pub(crate) const SUBSCRIBED: u32 = 1 << 14;
-/// Only a secured node has it.
+/// Exists only at a secured node.
 pub(crate) const SECURED: u32 = 1 << 15;
-/// COPY: with some arguments it reaches beyond its bucket, and its handler runs it.
+/// COPY: with the option DB it reaches beyond its bucket, and then its handler runs it instead of a job.
 pub(crate) const ACROSS: u32 = 1 << 16;
 const LISTENS: u32 = NO_MULTI | IN_TURN | SUBSCRIBED;
 
-/// The commands of which the audit log has some form.
+/// The commands that go into the audit log, at least with some arguments.
 const AUDITED: &[&str] = &[
     "flushall",
     "flushdb",
@@ -57,25 +58,25 @@ const AUDITED: &[&str] = &[
     "torc.mcwrite",
 ];
 
-/// A command.
+/// One row of the command table.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommandSpec {
     /// In lower case.
     pub name: &'static str,
-    /// Its place in [`COMMANDS`].
+    /// The command's index in [`COMMANDS`].
     pub number: u16,
     /// Arguments including the name; negative: at least that many.
     pub arity: i8,
-    /// Those above, and those of `torc_redis`.
+    /// The flags of this module, together with those of `torc_redis`.
     pub flags: u32,
     /// What a client of a secured node must have.
     pub needs: Needs,
     pub is_audited: bool,
     /// First key, last key (negative: from the end), step; zeros: none.
     pub keys: (i8, i8, i8),
-    /// As Redis groups them.
+    /// The command's group in Redis's documentation.
     pub group: &'static str,
-    /// One line.
+    /// The one-line description for COMMAND DOCS.
     pub summary: &'static str,
 }
 
@@ -97,18 +98,18 @@ impl CommandSpec {
         }
     }
 
-    /// True if it may have this many arguments.
+    /// True if the arity allows this many words, including the name.
     pub(crate) fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
     }
 
-    /// True if it is about the connection or the node, and not about data.
+    /// True if the command is about the connection or the node, and not about data.
     pub(crate) fn is_own(&self) -> bool {
         !self.has(DATA) && self.keys == NONE
     }
 
-    /// True if it writes, or may: a script, a message for subscribers.
+    /// True if the command writes or may write, as a script or PUBLISH does.
     pub(crate) fn may_write(&self) -> bool {
         self.has(WRITE) || self.has(flags::MAY_WRITE.into())
     }
@@ -244,7 +245,7 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     index[position(index, name)]
 }
 
-/// The slot that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
+/// The position in the hash index that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
 fn position(index: &Index, name: &[u8]) -> usize {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(byte | 0x20)).wrapping_mul(0x0100_0193);
     let hash = name.iter().take(NAME_BYTES_MAX).fold(0, mix);

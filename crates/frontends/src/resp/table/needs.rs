@@ -1,23 +1,23 @@
 //! The grant that each command needs at a secured node. `resp/access.rs` checks it.
 
-/// What a row of the command table needs.
+/// The grant that a command in the table needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Needs {
-    /// Even a stranger may.
+    /// Even an unauthenticated client may send the command.
     Nothing,
-    /// A key, and no grant.
+    /// The client must be authenticated, but needs no grant.
     Key,
-    /// These three are about the connection's bucket.
+    /// `Read`, `Write` and `Manage` are grants on the connection's bucket.
     Read,
     Write,
     Manage,
-    /// To read the bucket that it names.
+    /// The grant to read the bucket that the command names.
     NamedBucket,
-    /// The channel at word 1.
+    /// The grant for the channel in the first argument.
     Publish,
-    /// Each of its channels.
+    /// The grant for each channel that the command names.
     Subscribe,
-    /// Each of its patterns.
+    /// The grant for each pattern that the command names.
     Patterns,
     Monitor,
     Admin,

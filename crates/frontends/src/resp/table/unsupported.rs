@@ -3,18 +3,18 @@
 
 use crate::resp::wire::refused::Refused;
 
-/// Commands that are missing for one reason.
+/// A group of commands that Torc lacks for the same reason.
 #[derive(Debug)]
 pub(crate) struct Absent {
-    /// What they are for.
+    /// The Redis feature that the commands belong to.
     pub what: &'static str,
-    /// In lower case, by name.
+    /// The commands' names, in lower case and sorted.
     pub names: &'static [&'static str],
     /// What to use instead.
     pub instead: &'static str,
 }
 
-/// All of them, as of Redis 7.4. A secured node has ACL.
+/// All unsupported commands, as of Redis 7.4. A secured node does have ACL.
 #[rustfmt::skip]
 pub(crate) static ABSENT: &[Absent] = &[
     Absent {

@@ -1,5 +1,5 @@
-//! A secured node: strangers, changes of user, and what jobs carry. The process tests have every command with every
-//! grant.
+//! Tests of a secured node: unauthenticated clients, changes of user, and what jobs carry. The process tests have every
+//! command with every grant.
 
 use proptest::prelude::*;
 use torc_core::access::{Credential, Identity, Need, Rights, allows};

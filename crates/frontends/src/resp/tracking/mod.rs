@@ -1,8 +1,8 @@
 //! CLIENT TRACKING: a client caches what it reads, and is told when that has changed.
 //!
 //! A key is registered once its reply is written, so no invalidation overtakes the value that it is about. If the key
-//! has changed while the read was under way, the invalidation follows the reply at once. So it does in an available
-//! bucket, where no node sees all writes.
+//! has changed while the read was under way, the invalidation follows the reply at once. In an available bucket it
+//! always follows at once, because no node sees all writes.
 
 mod tracker;
 
@@ -23,7 +23,7 @@ pub(crate) use tracker::Tracker;
 pub(crate) struct TrackingOptions {
     /// The client that gets the invalidations, if it is another one.
     pub redirect: Option<u64>,
-    /// BCAST: it hears of all keys with these prefixes.
+    /// With BCAST, the client gets invalidations for all keys with these prefixes.
     pub prefixes: Option<Vec<Bytes>>,
     /// Whether a read is tracked without CLIENT CACHING: false for OPTIN, true for OPTOUT.
     pub by_default: Option<bool>,
@@ -36,16 +36,17 @@ pub(crate) struct Tracking {
     pub options: TrackingOptions,
     /// CLIENT CACHING, for the next command or transaction.
     pub caching: Option<bool>,
-    /// Its number in the tracker, which may still have keys of the connection's earlier tracking.
+    /// The id in the tracker. It is not the client's id, because the tracker may still hold keys from an earlier
+    /// tracking of the same connection.
     id: u64,
     tracker: Arc<Tracker>,
     mailbox: Arc<Mailbox>,
     buckets: Vec<BucketId>,
-    /// By which its last command chose its bucket.
+    /// The catalog in which the connection's last command looked up its bucket.
     catalog: Arc<Catalog>,
-    /// Keys of commands without a reply, each with the ticket before which all must be answered.
+    /// The keys of unanswered commands. Each is answered once all tickets below its number are.
     running: VecDeque<(u64, Named)>,
-    /// Those of the command or transaction that is being taken.
+    /// The keys of the command or transaction that is being dispatched.
     queued: Vec<Named>,
     bytes: usize,
 }
@@ -53,7 +54,7 @@ pub(crate) struct Tracking {
 /// A key that a command names.
 #[derive(Debug)]
 struct Named {
-    /// `None` for an available one.
+    /// The key's bucket; `None` if it is an available bucket.
     bucket: Option<BucketId>,
     key: Bytes,
     is_read: bool,
@@ -91,7 +92,7 @@ impl Tracking {
         }
     }
 
-    /// The next command chooses its bucket by this catalog.
+    /// Notes the catalog in which the next command looks up its bucket.
     pub(crate) fn see(&mut self, catalog: &Arc<Catalog>) {
         if !Arc::ptr_eq(&self.catalog, catalog) {
             self.catalog = Arc::clone(catalog);
@@ -99,7 +100,7 @@ impl Tracking {
         }
     }
 
-    /// What it holds in memory.
+    /// The memory of the keys that wait for their replies.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -108,7 +109,7 @@ impl Tracking {
         self.caching.or(self.options.by_default).unwrap_or(true)
     }
 
-    /// Begins to hear of a bucket's changes. A call that this gives must be answered before the next read starts.
+    /// Subscribes to a bucket's changes. If this returns a call, the call must be answered before the next read starts.
     pub(crate) fn follow(&mut self, bucket: BucketId) -> Option<Command> {
         if self.buckets.contains(&bucket) {
             return None;
@@ -123,7 +124,7 @@ impl Tracking {
         )
     }
 
-    /// The connection has another user, who may not be allowed to hear of its buckets.
+    /// Leaves all buckets and invalidates all keys, because the connection has a new user who may not read them.
     pub(crate) fn begin_anew(&mut self) {
         self.leave();
         self.mailbox.invalidate(None);
@@ -135,7 +136,7 @@ impl Tracking {
             .for_each(|bucket| self.tracker.leave(bucket, self.id));
     }
 
-    /// A command that is about to run reads or writes these keys.
+    /// Notes the keys that a command is about to read or write.
     pub(crate) fn note<'a>(&mut self, bucket: Option<BucketId>, keys: impl Iterator<Item = &'a [u8]>, is_read: bool) {
         let since = self.tracker.clock();
         for key in keys {
@@ -149,12 +150,12 @@ impl Tracking {
         }
     }
 
-    /// What was noted is answered once all slots before this ticket are.
+    /// Records that the noted keys are answered once all commands before this ticket are.
     pub(crate) fn on_started(&mut self, ticket: u64) {
         self.running.extend(self.queued.drain(..).map(|named| (ticket, named)));
     }
 
-    /// The replies of all slots before this ticket are written.
+    /// Registers or invalidates the noted keys, now that the replies to all commands before this ticket are written.
     pub(crate) fn on_answered(&mut self, ticket: u64) {
         while let Some((
             _,

@@ -1,9 +1,9 @@
 //! The tracker: which of a node's clients cache which keys.
 //!
-//! While a bucket has such clients, the node keeps a blocking call at the leader of each of its groups, which answers
-//! the keys that have changed (`torc_txn::ChangeCursor`) and where its slots end. Whenever a call fails or a leader has
-//! lost the thread, all keys of that group are invalidated, and after a split those that have moved. So a lost message,
-//! a new leader or a partition can't leave a stale value in a cache.
+//! While a bucket has such clients, the node keeps a blocking call at the leader of each of its groups, which returns
+//! the keys that have changed (`torc_txn::ChangeCursor`) and where the group's slots end. Whenever a call fails or a
+//! leader can't continue from the cursor, all keys of that group are invalidated, and after a split those that have
+//! moved. So a lost message, a new leader or a partition can't leave a stale value in a cache.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -24,29 +24,31 @@ use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 use crate::resp::mailbox::{ClientOrder, Mailbox};
 use crate::resp::mutex::lock;
 
-/// A node that is cut off invalidates after the sum of these, in milliseconds.
+/// How long a call blocks at the leader. A node that is cut off invalidates after this plus `TIMEOUT_MS`.
 const WAIT_MS: u64 = 500;
 const TIMEOUT_MS: u32 = 2_000;
-/// About 200,000 keys for all buckets. Beyond it, some are invalidated though they have not changed.
+/// The memory for the registered keys of all buckets: about 200,000 keys. Beyond it, some are invalidated though they
+/// have not changed.
 const BYTES_MAX: usize = 32 << 20;
 const KEY_BYTES: usize = 112;
 const READER_BYTES: usize = 16;
-/// A read is invalidated in vain if a key of its class changes meanwhile.
+/// Keys are hashed into this many classes. A read is invalidated needlessly if another key of its class changes while
+/// it is under way.
 const CLASSES: usize = 1 << 14;
 
 #[derive(Debug, Default)]
 pub struct Tracker {
-    /// Counts the answers of leaders.
+    /// A logical clock that advances with each answer of a leader.
     clock: AtomicU64,
     last_id: AtomicU64,
     state: Mutex<State>,
 }
 
-/// A group that the driver calls again and again.
+/// A group whose changes the server polls, with one call after another.
 #[derive(Clone, Copy, Debug)]
 pub struct TrackedGroup {
     bucket: BucketId,
-    /// Of its [`Followed`]. A bucket may be left and joined again while a call is under way.
+    /// The id of the bucket's [`Followed`]. The bucket may be left and joined again while a call is under way.
     id: u64,
     first_slot: u16,
 }
@@ -54,7 +56,7 @@ pub struct TrackedGroup {
 #[derive(Debug, Default)]
 struct State {
     buckets: BTreeMap<BucketId, Followed>,
-    /// Groups for which the driver is to begin its calls.
+    /// Groups that the server has yet to start polling.
     begun: Vec<TrackedGroup>,
     waker: Option<Waker>,
 }
@@ -62,25 +64,26 @@ struct State {
 #[derive(Debug, Default)]
 struct Followed {
     id: u64,
-    /// By the first slot of each group. Empty until the first call is answered; the driver makes the others.
+    /// The bucket's groups, by their first slot. Empty until a connection's first call is answered; the server makes
+    /// all later calls.
     groups: BTreeMap<u16, Group>,
-    /// The clients' caches go by the numbers of databases.
+    /// The mapping of database numbers to buckets that the clients' caches rely on.
     databases: Databases,
-    /// Some command has gone by other numbers since, even if they have been changed back.
+    /// True if a command has used another mapping since, even if it has been changed back.
     is_remapped: bool,
     members: BTreeMap<u64, Member>,
-    /// By slot and key, so that the keys of a group are a range.
+    /// The clients that cache each key. Sorted by slot, so that the keys of a group are a range.
     readers: BTreeMap<(u16, Bytes), Vec<u64>>,
     bytes: usize,
-    /// By the clock, when a key of each class last changed.
+    /// When a key of each class last changed, by the tracker's clock.
     changed_at: Vec<u64>,
 }
 
 #[derive(Debug, Default)]
 struct Group {
-    /// Without one, changes of its keys go unnoticed.
+    /// The position in the group's changes. Without a cursor, changes of its keys go unnoticed.
     cursor: Option<ChangeCursor>,
-    /// By the clock, when any of its keys may last have changed.
+    /// When any key of the group may last have changed, by the tracker's clock.
     changed_at: u64,
 }
 
@@ -99,7 +102,7 @@ impl Tracker {
         self.clock.load(SeqCst)
     }
 
-    /// Gives the bucket's first call, unless that was answered.
+    /// Adds a client to a bucket. Returns the bucket's first call, unless one was answered already.
     pub(super) fn join(
         &self,
         bucket: BucketId,
@@ -140,7 +143,7 @@ impl Tracker {
         }
     }
 
-    /// A client has got a key's value. False if that may be stale already.
+    /// Registers a client that has received a key's value. Returns false if the value may be stale already.
     pub(super) fn register(&self, bucket: BucketId, id: u64, key: &Bytes, since: u64) -> bool {
         let mut state = lock(&self.state);
         let mut bytes: usize = state.buckets.values().map(|followed| followed.bytes).sum();
@@ -159,7 +162,7 @@ impl Tracker {
         if member.prefixes.is_none() {
             let readers = followed.readers.entry(with_slot(key)).or_default();
             followed.bytes -= weight(key, readers);
-            // Those that have gone would pile up at a key that never changes.
+            // Clients that have left would otherwise pile up at a key that never changes.
             readers.retain(|other| *other != id && followed.members.contains_key(other));
             readers.push(id);
             followed.bytes += weight(key, readers);
@@ -185,7 +188,8 @@ impl Tracker {
         was_reader
     }
 
-    /// Takes the outcome of a first call. Of several, the one that comes first counts: each read starts after its own.
+    /// Handles the outcome of a bucket's first call. If several clients made one, the earliest outcome counts, since
+    /// each client's reads start only after its own call.
     pub(crate) fn begin(&self, bucket: BucketId, outcome: &Outcome) {
         let state = &mut *lock(&self.state);
         if let Some(followed) = state
@@ -200,14 +204,14 @@ impl Tracker {
         }
     }
 
-    /// The next group for which the driver must make calls, until [`Self::next_call`] gives none. One task waits.
+    /// The next group that the server must poll, until [`Self::next_call`] returns `None`. Only one task may wait here.
     pub fn poll_begun(&self, context: &Context<'_>) -> Poll<TrackedGroup> {
         let mut state = lock(&self.state);
         state.waker = Some(context.waker().clone());
         state.begun.pop().map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// `None` once the bucket has no tracking clients.
+    /// The next call to a group's leader; `None` once the bucket has no tracking clients.
     pub fn next_call(&self, tracked: TrackedGroup) -> Option<Command> {
         let mut state = lock(&self.state);
         let followed = state.of(tracked)?;
@@ -219,7 +223,7 @@ impl Tracker {
         Some(call(tracked.bucket, tracked.first_slot, cursor))
     }
 
-    /// Takes its outcome. False if it has failed, and the next call should wait a little.
+    /// Handles the outcome of a call. Returns false if it has failed, and the next call should wait a little.
     pub fn on_outcome(&self, tracked: TrackedGroup, outcome: &Outcome, catalog: &Catalog) -> bool {
         let mut changes = changes_in(outcome, tracked.first_slot);
         let mut state = lock(&self.state);
@@ -230,7 +234,7 @@ impl Tracker {
         let is_answered = changes.is_some();
         let is_remapped = std::mem::take(&mut followed.is_remapped) || followed.databases != *catalog.databases();
         if is_remapped || catalog.bucket(tracked.bucket).is_none() {
-            // A client that only listens would never turn to its database's new bucket.
+            // Disconnect BCAST clients: one that sends no commands would never switch to its database's new bucket.
             let listeners = followed.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| _ = member.mailbox.order(ClientOrder::Kill));
         }
@@ -275,7 +279,7 @@ impl Followed {
         group.is_some_and(|(_, group)| group.cursor.is_some() && group.changed_at.max(of_class) <= since)
     }
 
-    /// Takes a group's answer, or its failure. Answers as [`Self::advance`] does.
+    /// Handles a group's answer, or its failure. Returns what [`Self::advance`] returns.
     fn on_changes(&mut self, first_slot: u16, changes: Option<Changes>, now: u64) -> Option<u16> {
         let slots = self.slots_of(first_slot);
         let missed_from = match &changes {
@@ -296,9 +300,9 @@ impl Followed {
         }
         let lacked_cursor = self.groups.get(&first_slot).is_none_or(|group| group.cursor.is_none());
         let next = self.advance(first_slot, changes.as_ref());
-        // While the cursor was missing, each read was invalidated at once. But a listener to prefixes serves the reads
-        // of other connections, so it is told after each such call. If a further group has turned up, the first call of
-        // that group tells it instead.
+        // While the cursor was missing, each read was invalidated at once. But a BCAST client caches the reads of other
+        // connections, so it is told after each such call. If a further group has turned up, the first call of that
+        // group tells it instead.
         if lacked_cursor && next.is_none() {
             let listeners = self.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| member.mailbox.invalidate(None));
@@ -306,7 +310,7 @@ impl Followed {
         next
     }
 
-    /// Moves a group's cursor. Answers the first slot of the group after it, if that was not known yet.
+    /// Moves a group's cursor. Returns the first slot of the following group, if that group was not known yet.
     fn advance(&mut self, first_slot: u16, changes: Option<&Changes>) -> Option<u16> {
         self.groups.entry(first_slot).or_default().cursor = changes.map(|changes| changes.next);
         let next = (changes.map(|changes| changes.end)).filter(|end| *end < self.slots_of(first_slot).end);
@@ -319,7 +323,7 @@ impl Followed {
         SlotRange { first, end }
     }
 
-    /// Any key of these slots may have changed.
+    /// Invalidates all keys of these slots, since any of them may have changed.
     fn invalidate_slots(&mut self, slots: SlotRange, now: u64) {
         // The slots that a split has moved are the end of a group.
         let first = self
@@ -345,7 +349,7 @@ impl Followed {
         for key in Vec::from_iter(entries.map(|((_, key), _)| key.clone())) {
             self.invalidate_readers(&key);
         }
-        // Nobody knows which keys a listener to prefixes has cached.
+        // The tracker does not know which keys a BCAST client has cached.
         let told = self
             .members
             .values()
@@ -374,7 +378,7 @@ impl Followed {
         }
     }
 
-    /// Answers the bytes that this frees.
+    /// Invalidates a key for all clients that cache it. Returns the bytes that this frees.
     fn invalidate_readers(&mut self, key: &Bytes) -> usize {
         let Some(((_, key), readers)) = self.readers.remove_entry(&with_slot(key)) else {
             return 0;

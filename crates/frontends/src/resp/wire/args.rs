@@ -34,7 +34,7 @@ impl<'a> Args<'a> {
         &self.frame[start..end]
     }
 
-    /// The word, sharing the frame's memory.
+    /// The word as a slice of the frame, without copying.
     pub(crate) fn bytes(&self, index: usize) -> Bytes {
         let (start, end) = self.bounds(index);
         self.frame.slice(start..end)
@@ -53,7 +53,7 @@ impl<'a> Args<'a> {
         (0..self.len()).map(move |index| self.at(index))
     }
 
-    /// All words, sharing the frame's memory.
+    /// All words as slices of the frame, without copying.
     pub(crate) fn to_vec(self) -> Vec<Bytes> {
         (0..self.len()).map(|index| self.bytes(index)).collect()
     }
@@ -77,22 +77,23 @@ impl<'a> Args<'a> {
         String::from_utf8_lossy(&word[..word.len().min(128)]).replace(['\r', '\n'], " ")
     }
 
-    /// A copy that outlives the frame's turn. A slice of a read buffer would pin all of it, and a client could make a
-    /// few queued bytes hold megabytes.
+    /// Copies the words, for a command that is kept for later. A slice of the read buffer would pin all of it, and a
+    /// client could make a few queued bytes hold megabytes.
     pub(crate) fn to_owned(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = Bytes::copy_from_slice(&self.frame[range]);
         OwnedArgs { frame, spans }
     }
 
-    /// The words of a command that runs in parts. It is soon over, or most of its frame: it shares the frame's memory.
+    /// Keeps the words without copying, for a command that runs in parts. Pinning the frame is harmless here: the
+    /// command either ends soon or makes up most of the frame.
     pub(crate) fn shared(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = self.frame.slice(range);
         OwnedArgs { frame, spans }
     }
 
-    /// Where the words lie in the frame, and where each lies in that.
+    /// The range of the frame that holds the words, and each word's span relative to that range.
     fn moved(&self) -> (Range<usize>, Box<[Span]>) {
         let (first, last) = (self.spans[0], self.spans[self.spans.len() - 1]);
         let offset = first.start;
@@ -112,7 +113,7 @@ impl<'a> Args<'a> {
     }
 }
 
-/// The words of a command that waits for EXEC.
+/// The words of a command that outlives its input buffer, such as one that waits for EXEC.
 #[derive(Clone, Debug)]
 pub(crate) struct OwnedArgs {
     frame: Bytes,
@@ -120,7 +121,7 @@ pub(crate) struct OwnedArgs {
 }
 
 impl OwnedArgs {
-    /// Words that are not next to one another.
+    /// Copies separate words into one frame.
     pub(crate) fn of_words(words: &[impl AsRef<[u8]>]) -> Self {
         let mut frame = Vec::with_capacity(words.iter().map(|word| word.as_ref().len()).sum());
         let mut spans = Vec::with_capacity(words.len());
@@ -141,7 +142,7 @@ impl OwnedArgs {
         Args::new(&self.frame, 0, &self.spans)
     }
 
-    /// What they weigh, with what holds them: a transaction of short commands is mostly that.
+    /// The memory that the words take, including overhead, which dominates in a transaction of short commands.
     pub(crate) fn weight(&self) -> usize {
         size_of::<Self>() + self.frame.len() + self.spans.len() * size_of::<Span>()
     }

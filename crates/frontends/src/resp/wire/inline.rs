@@ -54,7 +54,7 @@ fn is_blank(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c | 0)
 }
 
-/// Reads up to the closing quote; the offset after it.
+/// Reads up to the closing quote, and returns the offset after it.
 fn double_quoted(line: &[u8], mut at: usize, word: &mut Vec<u8>) -> Option<usize> {
     loop {
         match *line.get(at)? {

@@ -22,7 +22,7 @@ const HEADER_BYTES_MAX: usize = 32;
 pub(crate) struct Span {
     /// Offset of its first byte.
     pub start: u32,
-    /// Its bytes.
+    /// Its length in bytes.
     pub length: u32,
 }
 
@@ -43,17 +43,17 @@ pub(crate) enum Parsed {
         /// Its arguments; at least one.
         arguments: Vec<Vec<u8>>,
     },
-    /// Bytes that say nothing: an empty line, an empty array.
+    /// Bytes to skip: an empty line, an empty array, or part of a dropped command.
     Nothing { bytes: usize },
-    /// The command goes on beyond the input.
+    /// The rest of the command has not arrived yet.
     Incomplete,
-    /// The command is not to be kept: [`Parser::pass_over`] drops it.
+    /// The command exceeds a limit. The caller drops it with [`Parser::pass_over`].
     TooLong(TooLong),
-    /// Not the protocol: answer this and close.
+    /// A protocol error: reply with this text and close the connection.
     Broken(Cow<'static, str>),
 }
 
-/// What is too long.
+/// Which limit a command exceeds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum TooLong {
     /// A string of this many bytes.
@@ -62,18 +62,18 @@ pub(crate) enum TooLong {
     Command,
 }
 
-/// How far the command at the front of the input was read.
+/// The parser's progress in the command at the front of the input.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
-    /// Arguments of all commands since `clear`, then those of the unfinished one.
+    /// The arguments of the whole commands that the caller has not used yet, then those of the unfinished one.
     spans: Vec<Span>,
     /// Arguments that the unfinished command still lacks; 0: it has not begun.
     lacking: u32,
-    /// Its arguments so far.
+    /// How many arguments of the unfinished command were read.
     read: u32,
-    /// Where it goes on, counted from its first byte that is still there.
+    /// The offset at which parsing resumes, from the command's first byte that is still in the input.
     at: usize,
-    /// Nothing is kept of it: its bytes are dropped as they come.
+    /// The unfinished command was refused, and its bytes are dropped as they arrive.
     is_passed_over: bool,
 }
 
@@ -148,7 +148,7 @@ impl Parser {
         self.is_passed_over
     }
 
-    /// True until the end of such a command has come.
+    /// True until the end of a dropped command has arrived.
     #[must_use]
     pub(crate) fn is_passing_over(&self) -> bool {
         self.is_passed_over
@@ -175,7 +175,7 @@ impl Parser {
         }
     }
 
-    /// What it holds in memory beside the input.
+    /// The parser's own memory, without the input.
     pub(crate) fn held_bytes(&self) -> usize {
         self.spans.len() * size_of::<Span>()
     }
@@ -209,7 +209,7 @@ fn bulk(input: &[u8], at: usize) -> Option<(usize, usize)> {
     }
 }
 
-/// Why no length can be read there: it has not come yet, or this is not the protocol.
+/// Tells why no bulk length can be read at `at`: it has not arrived yet, or the input is malformed.
 #[cold]
 fn why_no_bulk(input: &[u8], at: usize) -> Parsed {
     match input.get(at) {

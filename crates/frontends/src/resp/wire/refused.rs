@@ -12,7 +12,7 @@ use crate::errors::NO_MEMORY;
 pub(crate) struct Refused(pub Cow<'static, str>);
 
 impl Refused {
-    /// An option that is not one, or not there.
+    /// An unknown or incomplete option.
     pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     /// Not a number.
     pub(crate) const NOT_AN_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
@@ -33,7 +33,7 @@ impl Refused {
         Self(format!("ERR wrong number of arguments for '{name}' command").into())
     }
 
-    /// An expiry that is no time.
+    /// An invalid expiry time.
     pub(crate) fn expiry(name: &str) -> Self {
         Self(format!("ERR invalid expire time in '{name}' command").into())
     }
@@ -52,7 +52,7 @@ impl Refused {
     }
 }
 
-/// The line for a failure.
+/// The error line for a failure that the core reports.
 pub(crate) fn of_failure(failure: &Failure) -> Cow<'static, str> {
     if failure.certainty == Certainty::Unknown {
         return format!("UNKNOWN {}; the write may still appear", words(&failure.cause)).into();
@@ -67,7 +67,7 @@ pub(crate) fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
         Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } => "TOOLARGE",
         Cause::Busy { .. } | Cause::NoMemory => "BUSY",
-        // It is transient, like a lack of replicas: clients that retry must recognise it by its prefix.
+        // `Unavailable` is transient, like a lack of replicas, and clients that retry recognise that by the prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
     };

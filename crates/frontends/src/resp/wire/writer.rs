@@ -92,7 +92,7 @@ impl Writer<'_> {
         }
     }
 
-    /// No string.
+    /// The null bulk string.
     pub(crate) fn nil(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
@@ -100,7 +100,7 @@ impl Writer<'_> {
         });
     }
 
-    /// No array.
+    /// The null array.
     pub(crate) fn nil_array(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -129,7 +129,7 @@ impl Writer<'_> {
         }
     }
 
-    /// A message of this many replies, which follow; in RESP2 an array.
+    /// A push message of this many replies, which follow; in RESP2 an array.
     pub(crate) fn push(&mut self, items: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', items as i64),
@@ -182,7 +182,7 @@ impl Writer<'_> {
         }
     }
 
-    /// One line, whatever a script has put into the text.
+    /// Writes one line. Line breaks that a script has put into the text become spaces.
     fn any_line(&mut self, kind: u8, text: &[u8]) {
         let start = self.out.len() + 1;
         self.line(kind, text);

@@ -37,7 +37,6 @@ impl PlacementView {
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct BucketChange {
-    /// The bucket's name.
     pub name: String,
     must_exist: bool,
     must_be_new: bool,
@@ -53,7 +52,7 @@ impl BucketChange {
                  the bucket '{POOL}', which `torc bucket set {POOL} --n N` changes"
             )));
         }
-        // The pool's copies can be changed, but nobody creates it by its name.
+        // The replication of the tables' bucket can be changed, but nobody creates that bucket by its name.
         let is_tables_bucket = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
         if !Bucket::is_name(&name) && !is_tables_bucket {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
@@ -173,7 +172,7 @@ impl BucketSettings {
         })
     }
 
-    /// The replication that it asks for instead of this one.
+    /// The replication that these settings ask for, given the current one.
     ///
     /// # Errors
     /// 400 if `n` and `placement` disagree.

@@ -134,7 +134,7 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
     warnings
 }
 
-/// What can be lost with these members.
+/// Warnings about the data that can be lost if these members are removed.
 fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     if removed.is_empty() {
         return Vec::new();
@@ -165,7 +165,8 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     lines
 }
 
-/// What more can be lost because of replicas that are not ready. Gossip does not say why they aren't.
+/// A warning about further data that can be lost because other replicas are not ready. They may be rebuilding; gossip
+/// does not say.
 fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey) -> Option<String> {
     if removed.is_empty() {
         return None;
@@ -249,7 +250,7 @@ impl RescueView {
         }
     }
 
-    /// Adds a group of a bucket. How it goes on is known only once the lost members are removed.
+    /// Adds a bucket's group to the plan. Which copy it continues from is known only once the lost members are removed.
     pub fn add(&mut self, bucket: &str, group: GroupId, rescue: Option<&Rescue>, cluster: &Cluster) {
         let from = match rescue.map(|rescue| (name_of(cluster, rescue.survivor), rescue.last, rescue.is_caught_up)) {
             None => "the best copy that is left, if there is one".into(),
@@ -282,10 +283,10 @@ impl RescueView {
         ));
     }
 
-    /// Whether it removes exactly the members that the client has agreed to lose.
+    /// Checks that the rescue removes exactly the members that the client has agreed to lose.
     ///
     /// # Errors
-    /// 409 with those that it would remove.
+    /// 409 with the members that the rescue would remove.
     pub fn confirm(&self, agreed: &[String]) -> Result<(), Problem> {
         if agreed.len() == self.remove.len() && self.remove.iter().all(|name| agreed.contains(name)) {
             return Ok(());

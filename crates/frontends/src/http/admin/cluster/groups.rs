@@ -27,7 +27,7 @@ impl BucketGroupView {
         groups.into_iter().filter_map(view).collect()
     }
 
-    /// What needs an operator's attention.
+    /// A warning for the operator, if the group is degraded or stopped.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         matches!(self.state, GroupState::Degraded | GroupState::Stopped)
@@ -73,7 +73,8 @@ impl BucketGroupView {
     }
 }
 
-/// By new group. A split is one of the transfers of its parent's leader.
+/// The estimated time left of each split, by the new group. It is that of the transfers at the parent group's leader,
+/// since a split is one of them.
 fn seconds_left_of_splits(groups: &[GroupView], node: &Node) -> BTreeMap<GroupId, u64> {
     let usage = node.survey().usage;
     let of_split = |(parent, child, _)| {

@@ -28,7 +28,7 @@ pub enum Order {
     SetDatabases(Databases),
     /// Give two Redis databases each other's buckets. Only the Redis port asks for this.
     SwapDatabases(u8, u8),
-    /// Set the keyspace notifications, likewise.
+    /// Set the keyspace notifications. Only the Redis port asks for this.
     SetEvents(u16),
     /// Show what a change request would move: `PlanView`.
     Plan(ChangeRequest),

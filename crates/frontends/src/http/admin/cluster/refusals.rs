@@ -16,7 +16,7 @@ use crate::http::api::Blocked;
 use crate::http::reply::HttpReply;
 use crate::http::reply::problem::{Code, Problem};
 
-/// Why no command takes a machine beside a member of release 0.3.0.
+/// The refusal of a command about a whole machine while some member runs release 0.3.0.
 pub const MACHINES_UNKNOWN: &str = "machines are unknown until all members are upgraded; name one node at a time";
 
 impl Problem {
@@ -26,7 +26,7 @@ impl Problem {
         Self::new(Code::ChangeRefused, message)
     }
 
-    /// 503, if the cluster group decides nothing now.
+    /// 503 if the cluster group can't decide anything now; otherwise `None`.
     #[must_use]
     pub fn of_group(cluster: &Cluster, survey: &Survey) -> Option<Self> {
         let Blocked { message, advice } = group_words(cluster, survey)?;
@@ -190,7 +190,7 @@ pub fn machine_may_stop(node: &Node) -> HttpReply {
     may_stop_together(node, &cluster.nodes_beside(node.id()), &format!("machine {machine}"))
 }
 
-/// `name` is what a refusal calls these nodes.
+/// Answers whether these nodes may stop at once. `name` is what a refusal calls them.
 fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
     let (survey, ring, groups) = (node.survey(), node.ring(), node.groups());
     let needed = |survey: &Survey| {
@@ -232,7 +232,7 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
     .reply()
 }
 
-/// The best that waiting for other nodes can bring.
+/// A liveness view in which all members are ready: the best that waiting for other nodes can bring.
 fn all_ready(cluster: &Cluster) -> Survey {
     let ready = Usage {
         is_ready: true,

@@ -17,7 +17,7 @@ use crate::http::api::{
 };
 
 impl ClusterView {
-    /// As this node sees the cluster of this name.
+    /// The cluster of this name, as this node sees it.
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
@@ -154,7 +154,7 @@ impl MovesView {
         let is_copying = share.to_take > 0 && !survey.away.contains(&id);
         let usage = survey.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
-        // A node tells no time while it learns its backlog, nor during an upgrade from 0.3.0.
+        // A fallback estimate: a node reports no time while it learns its backlog, nor during an upgrade from 0.3.0.
         let by_bytes = (partition_bytes.saturating_mul(share.to_take.into())).checked_div(bytes_per_second);
         Self {
             holds: share.holds,

@@ -6,7 +6,7 @@ use torc_txn::kv::Revisions;
 
 use crate::http::reply::problem::Problem;
 
-/// Each holds [`Revisions`].
+/// The two conditions of a request, each in the encoding of [`Revisions`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) if_match: Vec<u8>,
@@ -39,8 +39,8 @@ impl Conditions {
     }
 }
 
-/// A revision may lack its quotes, which shells take away. No key has the revision 0, so that stands for a tag that
-/// can't match.
+/// Parses the entity tags of one header. A revision may lack its quotes, which shells take away. No key has the
+/// revision 0, so 0 stands for a tag that can't match.
 fn condition<'a>(name: &HeaderName, lines: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<u8>, Problem> {
     let is_revision = |tag: &[u8]| !tag.is_empty() && tag.iter().all(u8::is_ascii_digit);
     let mut revisions = Vec::new();

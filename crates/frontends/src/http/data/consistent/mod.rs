@@ -153,7 +153,7 @@ pub(crate) fn plan(
     }))
 }
 
-/// The command for the core. Every read sees the last write, so any r is met.
+/// The command that runs a job. Every read sees the last write, so any `r` is met; a `w` above a majority is refused.
 pub(crate) fn call(bucket: &Bucket, job: Job, options: Options) -> Result<Command, Problem> {
     let is_met = |size| match size {
         QuorumSize::Count(count) => count <= bucket.n / 2 + 1,
@@ -185,7 +185,7 @@ fn lock(endpoint: Endpoint, access: &Access<'_>, query: &Query) -> Result<(Job, 
     })
 }
 
-/// The key may be empty, as at the Redis port.
+/// The job that imports one record. Its key may be empty, as at the Redis port.
 fn import(key: &[u8], request: &Request<'_>) -> Result<(Job, Awaited), Problem> {
     if Conditions::of(request.headers)? != Conditions::default() {
         return Err(Problem::bad_request(

@@ -27,13 +27,13 @@ pub(crate) enum Awaited {
         conditions: Conditions,
     },
     Write,
-    /// A lock.
+    /// The token of an acquired lock.
     Token,
     /// Whether a token held its lock.
     Holder,
     /// A page of keys, with the seal of its cursor.
     Keys(Seal),
-    /// A page of an export, likewise.
+    /// A page of an export, with the seal of its cursor.
     Records(Seal),
     Import,
 }
@@ -109,12 +109,12 @@ impl Awaited {
     }
 }
 
-/// `None` if the replies have an unknown form.
+/// Renders a result with `show`, or a refusal as an error. `None` if the replies have an unknown form.
 fn render<T: Output>(replies: &Replies, show: impl FnOnce(T) -> HttpReply) -> Option<HttpReply> {
     Some(operations::result(replies)?.map_or_else(|refusal| refused(refusal).reply(), show))
 }
 
-/// The same for a read, which tells the revision that a watch goes on from.
+/// As [`render`], for a read. The reply also names the bucket's revision, from which a watch can continue.
 fn render_read<T: Output>(replies: &Replies, show: impl FnOnce(T, u64) -> HttpReply) -> Option<HttpReply> {
     let (result, revision) = operations::result_at_revision(replies)?;
     let mut reply = match result {
@@ -234,7 +234,8 @@ fn refused(refusal: Refusal) -> Problem {
     }
 }
 
-/// The advice for available buckets, to ask for fewer answers, does not help here.
+/// The error for a failure in a consistent bucket. It replaces the usual advice to ask for fewer answers, which does
+/// not help here.
 pub(crate) fn failed(failure: Failure) -> Problem {
     let mut problem = Problem::from(failure);
     if let Some((needed, Answered { n, .. })) = problem.quorum {
