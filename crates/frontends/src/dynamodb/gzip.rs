@@ -11,10 +11,10 @@ use torc_dynamodb::{Error, ErrorKind, Result};
 
 use crate::dynamodb::Refused;
 
-/// How long the body says that it is once unpacked; `None` if it is not packed.
+/// The unpacked length that a gzip body declares; `None` if the body is not compressed.
 ///
 /// # Errors
-/// It has another encoding, or is too long.
+/// The body has another encoding than gzip, is malformed, or is too long.
 pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8]) -> Result<Option<usize>> {
     let codings = headers.get_all(CONTENT_ENCODING).iter().map(|value| value.as_bytes());
     let mut codings = codings.filter(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
@@ -31,10 +31,11 @@ pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8]) -> Result<Option<usize>>
     }
 }
 
-/// A stream of empty blocks takes long and yields nothing, so this is no work for a thread that others wait for.
+/// Unpacks a gzip body. Don't call this on a thread that others wait for: a stream of empty blocks takes long and
+/// yields nothing.
 ///
 /// # Errors
-/// It is not one gzip member of that length.
+/// The body is not exactly one gzip member of the declared length.
 pub fn unpack(body: &[u8], unpacked_bytes: usize) -> Result<Vec<u8>> {
     let (mut decoder, mut unpacked) = (GzDecoder::new(body), vec![0; unpacked_bytes]);
     decoder.read_exact(&mut unpacked).map_err(|_| malformed())?;

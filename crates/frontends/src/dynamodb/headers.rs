@@ -11,7 +11,7 @@ use torc_dynamodb::Response;
 type Headers = Vec<(HeaderName, HeaderValue)>;
 
 const ID_DIGITS: &[u8; 32] = b"0123456789ABCDEFGHIJKLMNOPQRSTUV";
-/// As long as AWS's.
+/// The length of a request id, the same as at AWS.
 const ID_BYTES: usize = 52;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,7 +76,7 @@ pub fn push_cors(request: &HeaderMap, response: &mut Headers) {
     }
 }
 
-/// Lets it send operations, with whatever headers it has asked for.
+/// Answers a preflight request: the page may send operations, with whatever headers it has asked for.
 pub fn push_preflight(request: &HeaderMap, response: &mut Headers) {
     let wanted = request.get(ACCESS_CONTROL_REQUEST_HEADERS);
     response.extend(wanted.map(|wanted| (ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone())));

@@ -75,8 +75,8 @@ pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command>
     }))
 }
 
-/// True if no leader has answered, so that a follower's records are the best there is. A read of several groups
-/// has none to turn to, and gets its whole time on the second try.
+/// True if no leader has answered, so that a stale read from a follower is the best there is. A read across several
+/// groups can't fall back to a follower, and gets its whole time on the second try.
 #[must_use]
 pub fn is_leader_silent(failure: &Failure) -> bool {
     matches!(
@@ -85,7 +85,7 @@ pub fn is_leader_silent(failure: &Failure) -> bool {
     )
 }
 
-/// `is_retry`: the SDK has sent this write before.
+/// DynamoDB's error for a failure. `is_retry` says that the SDK has sent this write before.
 #[must_use]
 pub fn failed(failure: &Failure, is_retry: bool) -> Error {
     use ErrorKind::{InternalServerError, ServiceUnavailable, Throttling};

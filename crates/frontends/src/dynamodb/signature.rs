@@ -11,9 +11,9 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SERVICE: &str = "dynamodb";
 const TERMINATOR: &str = "aws4_request";
 const SKEW_MINUTES_MAX: i64 = 15;
-/// A request has no more headers.
+/// The most signed headers; a request can't have more headers than this.
 const SIGNED_HEADERS_MAX: usize = 64;
-/// A region goes into the ARNs of tables.
+/// The longest region name. It is bounded because it goes into the ARNs of tables.
 const REGION_BYTES_MAX: usize = 64;
 const DEFAULT_REGION: &str = "us-east-1";
 
@@ -29,7 +29,7 @@ pub struct Signature<'a> {
     pub access_key: &'a str,
     /// The day, the region, the service and the terminator. The signing key is derived from them in this order.
     pub scope: [&'a str; 4],
-    /// `None` unless it has 64 hex digits.
+    /// The signature itself; `None` unless it has 64 hex digits.
     pub mac: Option<[u8; 32]>,
     date: &'a str,
     /// Sorted, each once.
@@ -37,7 +37,7 @@ pub struct Signature<'a> {
 }
 
 impl<'a> Claim<'a> {
-    /// Takes whatever can be read.
+    /// Reads as much of the claim as the headers allow.
     #[must_use]
     pub fn of(headers: &'a HeaderMap) -> Self {
         let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -60,7 +60,7 @@ impl<'a> Signature<'a> {
     /// Makes all checks that need neither the secret nor the body.
     ///
     /// # Errors
-    /// AWS's, in its order.
+    /// The errors that AWS returns, checked in the same order.
     pub fn read(headers: &'a HeaderMap, now: Wall) -> Result<Self> {
         let mut values = headers.get_all(AUTHORIZATION).iter();
         let header = values.next().and_then(|value| value.to_str().ok());
@@ -131,7 +131,7 @@ impl<'a> Signature<'a> {
     }
 }
 
-/// For an access key id that is unknown, revoked, or of a key without `--sigv4`.
+/// The error for an access key id that is unknown, revoked, or of a key without `--sigv4`.
 #[must_use]
 pub fn unknown_key() -> Error {
     let text = "The security token included in the request is invalid.";
@@ -222,7 +222,7 @@ fn show_date(seconds: i64) -> String {
     )
 }
 
-/// SDKs know these texts, and correct their clocks.
+/// Refuses a signature whose date is too far from now. SDKs recognise these error texts, and correct their clocks.
 fn check_skew(signed: i64, now: i64) -> Result<()> {
     let (earliest, latest) = (now - 60 * SKEW_MINUTES_MAX, now + 60 * SKEW_MINUTES_MAX);
     let (what, relation, bound, sign) = match signed {

@@ -13,10 +13,10 @@ pub use manual::manual_tables;
 
 use crate::http::api::{Finding, Severity};
 
-/// What a finding can be about.
+/// The labels that can name a finding's subject.
 pub const SUBJECT_LABELS: [&str; 6] = ["peer", "bucket", "first_slot", "work", "for", "exception"];
 
-/// A row of the table.
+/// A kind of finding: one row of the table.
 #[derive(Debug)]
 pub struct Kind {
     pub name: &'static str,

@@ -57,8 +57,8 @@ fn generator(mut settings: SchemaSettings) -> SchemaGenerator {
     settings.with_transform(RecursiveTransform(tighten)).into_generator()
 }
 
-/// The types read more than this release writes. In the schema, an object has no other fields, and a field that may be
-/// left out is not null.
+/// Narrows a derived schema to what this release writes, since the types accept more: an object has no other fields,
+/// and an optional field is not null.
 fn tighten(schema: &mut Schema) {
     let required = schema.get("required").and_then(Value::as_array);
     let required = required.cloned().unwrap_or_default();

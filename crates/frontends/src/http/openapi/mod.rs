@@ -15,7 +15,7 @@ use crate::http::reply::problem::Code;
 use crate::http::request::query::Parameter;
 use crate::http::table::{Answer, Content, Endpoint, Operation, RESOURCES, ReplyHeader, RequestHeader, Resource, Tail};
 
-/// A secured node may answer any request so.
+/// The errors with which a secured node may answer any request.
 const ACCESS_ERRORS: &[Code] = &[Code::Unauthenticated, Code::Forbidden, Code::TlsRequired];
 
 static TEXT: OnceLock<Bytes> = OnceLock::new();
@@ -53,7 +53,7 @@ pub(crate) fn document() -> Value {
         },
         "servers": [{ "url": "/" }],
         "paths": paths,
-        // An unsecured node needs neither.
+        // The empty alternative is for an unsecured node, which needs no credentials.
         "security": [{ "bearer": [] }, { "basic": [] }, {}],
         "components": {
             "schemas": schemas::all(),
@@ -152,7 +152,7 @@ fn of_answer(answer: &Answer) -> Value {
     response
 }
 
-/// What every answer with such a body may carry.
+/// The headers that every response with such a body may carry.
 fn usual_headers(content: Content) -> &'static [ReplyHeader] {
     match content {
         Content::Nothing => &[ReplyHeader::Warning],

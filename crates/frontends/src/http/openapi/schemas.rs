@@ -94,7 +94,7 @@ pub(crate) fn all() -> Map<String, Value> {
         .collect()
 }
 
-/// The answers to queries that name keys or owners.
+/// The schemas that may have the field `warning`: the replies to queries that name keys or owners.
 const MAY_WARN: [&str; 6] = ["Error", "Siblings", "Lock", "SortKeysPage", "Inspected", "Ring"];
 
 fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {

@@ -64,7 +64,7 @@ pub(crate) struct Session {
     pub done: DoneRequests,
     /// CLIENT TRACKING.
     pub tracking: Option<Box<Tracking>>,
-    /// Its subscriptions, if it has any.
+    /// The connection's subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
     /// The work done in this turn, in steps. A step takes some nanoseconds, like matching one byte of a pattern.
     pub steps: usize,
