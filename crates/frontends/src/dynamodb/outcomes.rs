@@ -1,5 +1,5 @@
-//! A job's way to the core, and DynamoDB's errors for what becomes of it. SDKs retry `ThrottlingException` and 503,
-//! which have changed nothing, and 500, which may have.
+//! Turns a DynamoDB job into a command for the core, and the core's failures into DynamoDB's errors. SDKs retry
+//! `ThrottlingException` and 503, which have changed nothing, and 500, which may have.
 
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Call, Command, Options};
@@ -53,12 +53,12 @@ impl From<Refused> for Error {
     }
 }
 
-/// The command that runs a job in the pool.
+/// The command that runs a job in the tables' bucket.
 ///
 /// # Errors
 /// Some node has no tables yet, or the job is too large for one message.
 pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command> {
-    let Some(pool) = catalog.pool() else {
+    let Some(tables_bucket) = catalog.pool() else {
         let text = "Tables are served once all nodes of the cluster run a release that has them; upgrade the others";
         return Err(Error::new(ErrorKind::ServiceUnavailable, text));
     };
@@ -68,15 +68,15 @@ pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command>
         return Err(Error::validation(text));
     }
     Ok(Command::Call(Call {
-        bucket: pool.id,
+        bucket: tables_bucket.id,
         job,
         wait_ms: 0,
         options,
     }))
 }
 
-/// True if no leader has answered, so that a follower's records are the best there is. A read of several groups
-/// has none to turn to, and gets its whole time on the second try.
+/// True if no leader has answered, so that a stale read from a follower is the best there is. A read across several
+/// groups can't fall back to a follower, and gets its whole time on the second try.
 #[must_use]
 pub fn is_leader_silent(failure: &Failure) -> bool {
     matches!(
@@ -85,7 +85,7 @@ pub fn is_leader_silent(failure: &Failure) -> bool {
     )
 }
 
-/// `is_retry`: the SDK has sent this write before.
+/// DynamoDB's error for a failure. `is_retry` says that the SDK has sent this write before.
 #[must_use]
 pub fn failed(failure: &Failure, is_retry: bool) -> Error {
     use ErrorKind::{InternalServerError, ServiceUnavailable, Throttling};

@@ -8,15 +8,15 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, Method};
 use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
 
-use crate::http::percent;
-use crate::http::problem::{Code, Problem};
-use crate::http::query::Parameter;
-use crate::http::table::{Endpoint, find};
+use crate::http::encoding::percent;
+use crate::http::reply::problem::{Code, Problem};
+use crate::http::request::query::Parameter;
+use crate::http::table::{Endpoint, PathMatch, find};
 
 /// What a client has sent to say who it is.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Credentials {
-    /// With Basic. It prints nothing either: people put keys there.
+    /// The user name of Basic authentication. It is kept secret too, because people put keys there.
     pub user: Option<Secret>,
     pub key: Secret,
 }
@@ -26,7 +26,7 @@ pub struct Credentials {
 pub enum Admitted {
     /// `/healthz` or `/readyz` of this node, which anybody may ask.
     Probe,
-    /// An administrative request or an export, which the audit log tells of.
+    /// An administrative request or an export, which goes into the audit log.
     Audited,
     Ordinary,
 }
@@ -34,7 +34,7 @@ pub enum Admitted {
 /// The credentials of a request; `None` if it has none.
 ///
 /// # Errors
-/// 401 if they can't be read. That never counts as having none.
+/// 401 if the header can't be read. That never counts as having no credentials.
 pub fn credentials(headers: &HeaderMap) -> Result<Option<Credentials>, Problem> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let Some(value) = values.next() else { return Ok(None) };
@@ -64,13 +64,14 @@ fn read_authorization(value: &[u8]) -> Option<Credentials> {
     Some(Credentials { user, key })
 }
 
-/// Decides a request by its first line, so that no body is read for a client that may not send it.
+/// Checks the client's grants from the request line alone, so that no body is read for a client that may not send it.
 ///
 /// # Errors
 /// 401 or 403. A path that leads nowhere needs a key too.
 pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted, Problem> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let found = find(path).and_then(|(resource, bucket, _)| Some((resource.operation(method)?.endpoint, bucket)));
+    let found =
+        find(path).and_then(|PathMatch { resource, bucket, .. }| Some((resource.operation(method)?.endpoint, bucket)));
     let Some((endpoint, bucket)) = found else {
         let _: Permit = allows(rights, Need::Key)?;
         return Ok(Admitted::Ordinary);
@@ -78,7 +79,7 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     let _: Permit = permit(endpoint, bucket, query, rights)?;
     Ok(match (endpoint, need(endpoint, "", query, rights)) {
         (_, Need::Nothing) => Admitted::Probe,
-        // An import is a request for every few records.
+        // Imports are not audited, because one import is a request for every few records.
         (Endpoint::ImportRecord | Endpoint::ImportRecords, _) => Admitted::Ordinary,
         (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
             Admitted::Audited
@@ -92,14 +93,14 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
 #[must_use]
 pub fn is_about_one_node(target: &str) -> bool {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let operation = find(path).and_then(|(resource, ..)| resource.operation(&Method::GET));
+    let operation = find(path).and_then(|PathMatch { resource, .. }| resource.operation(&Method::GET));
     operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node)) && !names_node(query)
 }
 
 /// True if a request reads or writes keys, locks or items.
 #[must_use]
 pub fn is_about_data(method: &Method, path: &str) -> bool {
-    let endpoint = find(path).and_then(|(resource, ..)| Some(resource.operation(method)?.endpoint));
+    let endpoint = find(path).and_then(|PathMatch { resource, .. }| Some(resource.operation(method)?.endpoint));
     endpoint.is_some_and(|endpoint| match endpoint {
         Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord | Endpoint::ImportRecords => true,
         Endpoint::ShowBucket => false,
@@ -146,7 +147,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {
             Need::Admin
         }
-        // It writes to the target of backups.
+        // A checkup writes to the target of backups.
         E::Checkup => Need::Admin,
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,

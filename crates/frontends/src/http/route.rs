@@ -6,30 +6,36 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_RANGE, TRANSFER_ENCODING};
 use http::{HeaderMap, Method};
-use torc_core::access::{Permit, Rights, TABLE_PREFIX};
+use torc_core::access::{Permit, Rights};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, KeysWant, Target};
+use torc_core::model::command::KeysWant;
 use torc_core::model::outcome::{Cause, Failure};
-use torc_core::model::seal::{Seal, Seals};
+use torc_core::model::seal::Seals;
 use torc_core::protocol::work::{PaceChange, Work};
 
-use crate::http::admin::parse_pace;
+use crate::http::admin::backups::{self, BackupRequest};
+use crate::http::admin::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
+use crate::http::admin::pace::parse_pace;
+use crate::http::admin::security::SecurityRequest;
 use crate::http::api::{FaultSet, SAMPLES_MAX};
-use crate::http::backups::BackupRequest;
-use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
-use crate::http::problem::{Code, Problem, value_too_large};
-use crate::http::query::Query;
-use crate::http::rendering::Rendering;
+use crate::http::data::rendering::Planned;
+use crate::http::data::{available, batch, consistent, import};
+use crate::http::encoding::names::is_of_table;
+use crate::http::encoding::percent;
+use crate::http::reply::problem::{Code, Problem, needs_agreement, value_too_large};
 use crate::http::reply::{HttpReply, names};
-use crate::http::security::SecurityRequest;
-use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
+use crate::http::request::headers::request_id;
+use crate::http::request::query::Query;
+use crate::http::request::{Request, bucket_of, object};
+use crate::http::table::{Content, Endpoint, Operation, PathMatch, Resource, Tail, find};
 use crate::http::watch::Watch;
-use crate::http::{access, backups, batch, consistent, import, object, openapi, percent, plan};
+use crate::http::{access, openapi};
 
-/// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
+/// The most bytes of a body that has no other limit. An unexpected body is read and ignored, so that the connection
+/// stays usable.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
 
 /// What a request asks for.
@@ -41,17 +47,17 @@ pub enum Route {
     Node(NodeRequest),
     /// An operation of DynamoDB's API, by its name and its body.
     DynamoDb(String, Bytes),
-    /// `BucketsView::of`, with the tables that the pool lists.
+    /// `BucketsView::of`, with the DynamoDB tables that the tables' bucket lists.
     Buckets,
     /// The `BucketView` of a table or a global index, by its name as a bucket.
     Table(String),
     /// A stream of changes.
     Watch(Watch),
-    /// An answer at once.
+    /// A reply that is complete already.
     Answer(HttpReply),
 }
 
-/// What the shell answers by itself.
+/// A request that the server answers without a command for the core. Most variants name what builds their reply.
 #[derive(Clone, PartialEq, Debug)]
 pub enum NodeRequest {
     /// `BucketView::of`.
@@ -68,7 +74,7 @@ pub enum NodeRequest {
     Security(Box<SecurityRequest>),
     /// Something about backups.
     Backup(Box<BackupRequest>),
-    /// A GET of this target, at the member of this name.
+    /// Relays a GET of `target` to the member named `node`.
     Relay { node: String, target: String },
     /// `RingView::of`.
     Ring {
@@ -94,23 +100,14 @@ pub enum NodeRequest {
     Metrics,
     /// `inspect_context`.
     InspectContext(ClientContext),
-    /// How a kind of background work goes: `PaceView`.
+    /// Shows the pace of a kind of background work: `PaceView`.
     ShowPace(Work),
-    /// The same, changed first.
+    /// Changes the pace of a kind of background work, and shows it: `PaceView`.
     SetPace(Work, PaceChange),
     /// The faults in force; `Problem::no_such_path` without `--allow-faults`.
     ShowFaults,
-    /// Other faults; `Problem::no_such_path` without `--allow-faults`, whatever the body is.
+    /// Replaces the faults in force; `Problem::no_such_path` without `--allow-faults`, whatever the body is.
     SetFaults(Result<FaultSet, Problem>),
-}
-
-/// A command, and how its outcome is rendered.
-#[derive(Debug)]
-pub struct Planned {
-    /// For the core.
-    pub command: Command,
-    /// For its outcome.
-    pub rendering: Rendering,
 }
 
 /// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of
@@ -140,7 +137,7 @@ pub fn route(
         Ok(route) => route,
         Err(problem) => {
             let mut reply = problem.reply();
-            if let Ok((_, Some(id))) = plan::request_id(headers) {
+            if let Ok((_, Some(id))) = request_id(headers) {
                 reply.headers.push((names::TORC_REQUEST_ID.clone(), id));
             }
             Route::Answer(reply.for_method(method))
@@ -153,7 +150,7 @@ pub fn route(
 #[must_use]
 pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
     match operation_of(method, target) {
-        // A bucket that isn't there is found out after a body of the default length at most.
+        // For a bucket that does not exist, at most the default length is read before the request is refused.
         Some((Endpoint::PutValue, bucket)) => {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }
@@ -177,7 +174,7 @@ pub fn too_large(method: &Method, target: &str, catalog: &Catalog, actual: Optio
 
 fn body_refused(method: &Method, target: &str, catalog: &Catalog, actual: Option<u64>) -> Problem {
     let path = target.split_once('?').map_or(target, |parts| parts.0);
-    let Some((resource, bucket, _)) = find(path) else {
+    let Some(PathMatch { resource, bucket, .. }) = find(path) else {
         return Problem::no_such_path();
     };
     let Some(operation) = resource.operation(method) else {
@@ -197,53 +194,15 @@ fn body_refused(method: &Method, target: &str, catalog: &Catalog, actual: Option
     .with_size(limit, actual)
 }
 
-/// The parts of a request that planning looks at.
-pub(crate) struct Request<'a> {
-    pub(crate) headers: &'a HeaderMap,
-    pub(crate) body: Bytes,
-    pub(crate) catalog: &'a Catalog,
-    pub(crate) seals: &'a Seals,
-    pub(crate) now: Wall,
-    pub(crate) rights: &'a Rights,
-    pub(crate) is_head: bool,
-}
-
-/// The bucket of a percent-encoded name.
-pub(crate) fn bucket_of(name: &str, catalog: &Catalog) -> Result<Arc<Bucket>, Problem> {
-    if let Some(bucket) = catalog.named(name) {
-        return Ok(Arc::clone(bucket));
-    }
-    let decoded = percent::decode(name).map_err(|error| Problem::bad_request(format!("the bucket: {error}")))?;
-    let decoded = String::from_utf8_lossy(&decoded);
-    let bucket = catalog.named(&decoded).cloned();
-    bucket.ok_or_else(|| Problem::no_such_bucket(&decoded))
-}
-
 /// A percent-encoded name, decoded, if it is that of a table or a global index.
 fn table_of(bucket: &str) -> Option<String> {
     let name = String::from_utf8_lossy(&percent::decode(bucket).ok()?).into_owned();
     is_of_table(&name).then_some(name)
 }
 
-pub(crate) fn is_of_table(bucket: &str) -> bool {
-    bucket.strip_prefix(TABLE_PREFIX).is_some_and(|name| !name.is_empty())
-}
-
-impl Request<'_> {
-    /// The bucket of a percent-encoded name.
-    pub(crate) fn bucket(&self, name: &str) -> Result<Arc<Bucket>, Problem> {
-        bucket_of(name, self.catalog)
-    }
-
-    /// The seal of contexts of a record.
-    pub(crate) fn seal(&self, bucket: &Bucket, target: &Target) -> Seal {
-        self.seals.of_key(&bucket.sealed_name(), &target.key).over(&target.sort)
-    }
-}
-
 fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Route, Problem> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let (resource, bucket, key) = find(path).ok_or_else(Problem::no_such_path)?;
+    let PathMatch { resource, bucket, key } = find(path).ok_or_else(Problem::no_such_path)?;
     let operation = resource
         .operation(method)
         .ok_or_else(|| no_such_method(method, resource))?;
@@ -300,20 +259,23 @@ fn dispatch(
     let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
     let backup = |request| Route::Node(NodeRequest::Backup(Box::new(request)));
     Ok(match operation.endpoint {
-        Endpoint::GetValue => Route::Command(plan::get(bucket, key, query, &request)?),
-        Endpoint::PutValue => Route::Command(plan::put(bucket, key, query, &request)?),
-        Endpoint::DeleteValue => Route::Command(plan::delete(bucket, key, query, &request)?),
-        Endpoint::ListSortKeys => Route::Command(plan::list(bucket, query, &request)?),
-        Endpoint::ListKeys => Route::Command(plan::keys(bucket, KeysWant::Records, query, &request)?),
-        Endpoint::ExportRecords => Route::Command(plan::keys(bucket, KeysWant::Whole, query, &request)?),
-        Endpoint::Inspect => Route::Command(plan::inspect(bucket, key, query, &request)?),
-        Endpoint::ExportRecord => Route::Command(plan::export(bucket, key, query, &request)?),
-        Endpoint::ImportRecord => Route::Command(plan::import(bucket, key, query, &request)?),
+        Endpoint::GetValue => Route::Command(available::get(bucket, key, query, &request)?),
+        Endpoint::PutValue => Route::Command(available::put(bucket, key, query, &request)?),
+        Endpoint::DeleteValue => Route::Command(available::delete(bucket, key, query, &request)?),
+        Endpoint::ListSortKeys => Route::Command(available::list(bucket, query, &request)?),
+        Endpoint::ListKeys => Route::Command(available::keys(bucket, KeysWant::Records, query, &request)?),
+        Endpoint::ExportRecords => Route::Command(available::keys(bucket, KeysWant::Whole, query, &request)?),
+        Endpoint::Inspect => Route::Command(available::inspect(bucket, key, query, &request)?),
+        Endpoint::ExportRecord => Route::Command(available::export(bucket, key, query, &request)?),
+        Endpoint::ImportRecord => Route::Command(available::import(bucket, key, query, &request)?),
         Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
-            return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
+            return Err(needs_agreement("a lock", &*request.bucket(bucket)?));
         }
-        Endpoint::Watch => Watch::route(bucket, query, &request)?,
+        Endpoint::Watch => match Watch::parse(bucket, query, &request)? {
+            _ if request.is_head => Route::Answer(Watch::head()),
+            watch => Route::Watch(watch),
+        },
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
@@ -382,7 +344,7 @@ fn dispatch(
 
 fn operation_of<'a>(method: &Method, target: &'a str) -> Option<(Endpoint, &'a str)> {
     let path = target.split_once('?').map_or(target, |parts| parts.0);
-    let (resource, bucket, _) = find(path)?;
+    let PathMatch { resource, bucket, .. } = find(path)?;
     let operation = resource.operation(method)?;
     Some((operation.endpoint, bucket))
 }

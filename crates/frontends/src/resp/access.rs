@@ -1,74 +1,32 @@
-//! Access control: what a command needs, given its words and its bucket, and Redis's errors for a client that lacks it.
+//! Access control: checks a command against the client's grants, and makes Redis's errors for a client that lacks one.
 //! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
 
-use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows, is_sentinel_channel};
+use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows};
 use torc_core::base::features;
 use torc_redis::Caller;
 
-use crate::resp::args::Args;
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
-use crate::resp::roster::Roster;
-use crate::resp::session::Choice;
+use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
+use crate::resp::pubsub::registry::SubscriptionRegistry;
 use crate::resp::table::CommandSpec;
+use crate::resp::table::needs::Needs;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
 
-/// Some clients compare more than the prefix with Redis's.
+/// The error for an unauthenticated client. It is Redis's own text, because some clients compare more than the prefix.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
-
-/// Lettuce and node-redis listen to these events of Sentinel without their `+`, so on ordinary channels.
-const MISNAMED_EVENTS: [&[u8]; 4] = [
-    b"switch-master",
-    b"fix-slave-config",
-    b"failover-end",
-    b"failover-end-for-timeout",
-];
-
-/// What a row of the command table needs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Needs {
-    /// Even a stranger may.
-    Nothing,
-    /// A key, and no grant.
-    Key,
-    /// These three are about the connection's bucket.
-    Read,
-    Write,
-    Manage,
-    /// To read the bucket that it names.
-    NamedBucket,
-    /// The channel at word 1.
-    Publish,
-    /// Each of its channels.
-    Subscribe,
-    /// Each of its patterns.
-    Patterns,
-    Monitor,
-    Admin,
-}
-
-impl Needs {
-    pub(crate) fn of(need: torc_redis::Need) -> Self {
-        match need {
-            torc_redis::Need::Key => Self::Key,
-            torc_redis::Need::Read => Self::Read,
-            torc_redis::Need::Write => Self::Write,
-            torc_redis::Need::Manage => Self::Manage,
-            torc_redis::Need::Channel => Self::Publish,
-        }
-    }
-}
 
 /// True at an unsecured node.
 pub(crate) fn is_open(host: &dyn Host) -> bool {
     matches!(host.identity().rights, Rights::Open)
 }
 
-/// True if the connection has what is needed. For lists and hints, which leave out the rest.
+/// True if the client has this right. For listings and advice, which silently leave out what the client may not see.
 pub(crate) fn has(host: &dyn Host, need: Need<'_>) -> bool {
     allows(&host.identity().rights, need).is_ok()
 }
 
-/// Decides a command, which has as many words as its arity promises.
+/// Checks a command against the client's rights. The caller has checked its arity.
 ///
 /// # Errors
 /// What the client lacks.
@@ -78,7 +36,7 @@ pub(crate) fn check(
     args: Args<'_>,
     rights: &Rights,
     bucket: &str,
-    roster: &Roster,
+    registry: &SubscriptionRegistry,
 ) -> Result<Permit, Denied> {
     let each = |decide: &dyn Fn(&[u8]) -> Result<Permit, Denied>| {
         let mut others = args.words().skip(2);
@@ -90,41 +48,16 @@ pub(crate) fn check(
         Needs::Read => allows(rights, Need::Read(bucket)),
         Needs::Write => allows(rights, Need::Write(bucket)),
         Needs::Manage => allows(rights, Need::Manage(bucket)),
-        Needs::NamedBucket => allows(rights, Need::Read(&Choice::name_in(args))),
+        Needs::NamedBucket => allows(rights, Need::Read(&bucket_named_in(args))),
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
         Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
-        Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
+        Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, registry))),
         Needs::Monitor => allows(rights, Need::Monitor),
         Needs::Admin => allows(rights, Need::Admin),
     }
 }
 
-/// Sentinel's clients need no grant, and don't connect if a subscription is refused. A subscriber still gets only the
-/// messages that its grants cover.
-pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
-    if MISNAMED_EVENTS.contains(&channel) {
-        Need::Key
-    } else {
-        Need::Subscribe(channel)
-    }
-}
-
-/// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
-pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
-    let is_for_events = match pattern {
-        b"*" => roster.has_sentinel_clients(),
-        [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
-        [b'+' | b'-', ..] => is_sentinel_channel(pattern),
-        _ => MISNAMED_EVENTS.contains(&pattern),
-    };
-    if is_for_events {
-        Need::Key
-    } else {
-        Need::Pattern(pattern)
-    }
-}
-
-/// Tells the host of a refusal, and returns the client's error.
+/// Reports a denied command to the host, and returns the error for the client.
 #[cold]
 pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) -> Refused {
     host.on_denied(spec.name, denied);
@@ -141,7 +74,7 @@ pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) 
     }
 }
 
-/// Tells the host of a command that is about to run, if the audit log has a line for it.
+/// Reports a command that is about to run to the audit log, if this form of the command is audited.
 #[cold]
 pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut dyn Host) {
     let command = match spec.name {
@@ -155,10 +88,10 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
     host.audit(command, bucket);
 }
 
-/// What the leader must know of the client to run its script. The jobs of an unsecured node say nothing of it.
+/// The client's rights, which the leader needs to run its script. `None` at an unsecured node.
 ///
 /// # Errors
-/// A script would have to be held to some channels, and a leader may be too old for that.
+/// NOPERM, if the script must be restricted to some channels and a leader may be too old to enforce that.
 pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Refused> {
     if is_open(host) {
         return Ok(None);
@@ -180,4 +113,9 @@ pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Re
 fn channels_of(grant: &Grant) -> Option<String> {
     let text = matches!(grant, Grant::Channels(_)).then(|| grant.to_string())?;
     text.split_once(':').map(|(_, names)| names.to_owned())
+}
+
+/// The bucket name in `TORC.USE bucket`.
+pub(crate) fn bucket_named_in(args: Args<'_>) -> String {
+    args.shown(1)
 }

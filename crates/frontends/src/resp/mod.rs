@@ -1,50 +1,51 @@
-//! The Redis protocol, RESP2 and RESP3: bytes to commands, and outcomes to replies in request order. No socket, no
-//! clock, no async. The commands and their arities come from one table (`table.rs`).
+//! The Redis protocol, RESP2 and RESP3: bytes become commands, and outcomes become replies in request order. There is
+//! no socket, clock or async here. Start at `connection/`: it parses input (`wire/`), looks each command up (`table/`),
+//! and either batches it into a job for a consistent bucket (`consistent/`) or calls its handler (`commands/`), whose
+//! outcome `answer/` turns into a reply.
 
-mod absent;
 mod access;
 mod answer;
-mod args;
-mod call;
-mod channels;
 mod commands;
 mod connection;
-mod discovery;
-mod errand;
-mod hash_cursors;
+mod consistent;
 mod host;
-mod inline;
 mod mailbox;
 mod matcher;
-mod memcached;
-mod parser;
-mod refused;
-mod reply_size;
-mod roster;
-mod scope;
+mod mutex;
+mod pipeline;
+mod pubsub;
 mod session;
-mod shared;
-mod slots;
 mod statistics;
 mod table;
 mod tracking;
-mod watches;
-mod writer;
+mod wire;
 
 #[cfg(test)]
 mod tests;
 
-pub use answer::{EarlyReplies, KeyCounts};
-pub use channels::{Channels, SHORT_INBOX_BYTES};
 pub use connection::Connection;
-pub use discovery::{Discovery, RedisNode};
-pub use errand::{Errand, Sending};
-pub use hash_cursors::HashCursors;
+pub use consistent::early_replies::EarlyReplies;
+pub use host::discovery::{Discovery, RedisNode};
+pub use host::hash_cursors::HashCursors;
+pub use host::key_counts::KeyCounts;
+pub use host::request::{HostRequest, RemoteCommands};
+pub use host::scope::Scope;
 pub use host::{Host, ServerFacts, Ticket};
-pub use scope::Scope;
-pub use shared::Shared;
+pub use pubsub::channels::{Channels, SHORT_INBOX_BYTES};
+pub use session::shared::Shared;
 pub use statistics::Total;
-pub use tracking::Source;
+pub use tracking::TrackedGroup;
+
+// Former names.
+#[doc(hidden)]
+#[deprecated = "use `resp::HostRequest`"]
+pub use host::request::HostRequest as Errand;
+#[doc(hidden)]
+#[deprecated = "use `resp::RemoteCommands`"]
+pub use host::request::RemoteCommands as Sending;
+#[doc(hidden)]
+#[deprecated = "use `resp::TrackedGroup`"]
+pub use tracking::TrackedGroup as Source;
 
 #[cfg(test)]
-pub(crate) use refused::of_failure;
+pub(crate) use wire::refused::of_failure;

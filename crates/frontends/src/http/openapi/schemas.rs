@@ -4,8 +4,8 @@
 use serde_json::{Map, Value, json};
 
 use crate::http::api::SAMPLES_MAX;
-use crate::http::problem::Code;
-use crate::http::query::Parameter;
+use crate::http::reply::problem::Code;
+use crate::http::request::query::Parameter;
 
 /// `{"$ref": …}`.
 pub(crate) fn reference(name: &str) -> Value {
@@ -94,7 +94,7 @@ pub(crate) fn all() -> Map<String, Value> {
         .collect()
 }
 
-/// The answers to queries that name keys or owners.
+/// The schemas that may have the field `warning`: the replies to queries that name keys or owners.
 const MAY_WARN: [&str; 6] = ["Error", "Siblings", "Lock", "SortKeysPage", "Inspected", "Ring"];
 
 fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {

@@ -7,10 +7,10 @@ use serde_json::Value;
 use torc_core::model::causality::{ClientContext, Context, Record, SiblingsRecord, codec, token};
 
 use crate::http::openapi::document as openapi_document;
-use crate::http::query::Parameter;
+use crate::http::request::query::Parameter;
+use crate::http::route::{NodeRequest, Route};
 use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
-use crate::http::{NodeRequest, Route};
 
 const EVERY_PARAMETER: [Parameter; 24] = [
     Parameter::WatchedKey,
@@ -135,7 +135,7 @@ fn every_row_is_routed_to_what_it_says() {
     let mut endpoints = Vec::new();
     for resource in RESOURCES {
         let path = path(resource);
-        let (found, ..) = find(&path).expect("a path of the table is found");
+        let found = find(&path).expect("a path of the table is found").resource;
         assert_eq!(found.template(), resource.template());
         for operation in resource.operations {
             endpoints.push(operation.endpoint.id());

@@ -16,7 +16,7 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 #[derive(Debug)]
 pub struct Audience<W> {
     by_filter: BTreeMap<Filter, BTreeMap<u64, W>>,
-    /// Of all prefixes that it has had.
+    /// The lengths of all prefixes that were ever watched here.
     prefix_lengths: BTreeSet<usize>,
 }
 
@@ -24,12 +24,12 @@ pub struct Audience<W> {
 #[derive(Debug, Default)]
 pub struct Selection {
     text: Bytes,
-    /// The revision of each, and where it begins.
+    /// Each event's revision, and its offset in `text`.
     starts: Vec<(u64, usize)>,
 }
 
 #[derive(Default)]
-struct Draft {
+struct SelectionBuilder {
     text: String,
     starts: Vec<(u64, usize)>,
 }
@@ -72,20 +72,24 @@ impl<W> Audience<W> {
         self.by_filter.values().flat_map(BTreeMap::values)
     }
 
-    /// Gives each watcher that the commits concern its events. With `None` there were too many, and it has to read the
-    /// commits by itself.
+    /// Calls `give` with the events for each watcher that the commits concern. `None` means that there were too many
+    /// events, and the watcher must read the commits by itself.
     pub fn share(&self, bucket: BucketId, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
-        let (mut drafts, mut bytes) = (BTreeMap::<&Filter, Option<Draft>>::new(), 0);
+        let (mut builders, mut bytes) = (BTreeMap::<&Filter, Option<SelectionBuilder>>::new(), 0);
         for commit in commits {
             for (filter, changes) in self.concerned(commit) {
-                let is_only = drafts.len() == usize::from(drafts.contains_key(filter));
-                let draft = drafts.entry(filter).or_insert_with(|| Some(Draft::default()));
-                draft.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
-                bytes += draft.as_mut().map_or(0, |draft| draft.push(bucket, commit, &changes));
+                let is_only = builders.len() == usize::from(builders.contains_key(filter));
+                let builder = builders
+                    .entry(filter)
+                    .or_insert_with(|| Some(SelectionBuilder::default()));
+                builder.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
+                bytes += builder
+                    .as_mut()
+                    .map_or(0, |builder| builder.push(bucket, commit, &changes));
             }
         }
-        for (filter, draft) in drafts {
-            let selection = draft.map(Draft::finish);
+        for (filter, builder) in builders {
+            let selection = builder.map(SelectionBuilder::finish);
             (self.by_filter[filter].values()).for_each(|watcher| give(watcher, selection.as_ref()));
         }
     }
@@ -120,7 +124,7 @@ impl Selection {
         text
     }
 
-    /// Those above a revision.
+    /// The events after a revision.
     #[must_use]
     pub fn after(&self, revision: u64) -> Bytes {
         let first = self.starts.iter().find(|(own, _)| *own > revision);
@@ -128,8 +132,8 @@ impl Selection {
     }
 }
 
-impl Draft {
-    /// How many bytes it has added.
+impl SelectionBuilder {
+    /// Appends the event of a commit, and returns its length in bytes.
     fn push(&mut self, bucket: BucketId, commit: &Commit, changes: &[&Change]) -> usize {
         let start = self.text.len();
         self.starts.push((commit.revision, start));

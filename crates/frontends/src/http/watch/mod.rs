@@ -1,5 +1,5 @@
-//! Watches: the changes of a consistent bucket as server-sent events. A watch holds nothing but a revision, so it can
-//! go on at any node. The server makes the calls; this module says which, and what the client is sent.
+//! Watches: the changes of a consistent bucket as server-sent events. A watch's only state is a revision, so it can
+//! resume at any node. The server makes the calls; this module says which, and what the client is sent.
 
 mod audience;
 pub mod events;
@@ -14,14 +14,14 @@ use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_txn::feed::Refusal;
 use torc_txn::{Job, Replies};
 
-pub use audience::{Audience, Selection};
-
-use crate::http::consistent::failed;
-use crate::http::plan::{needs_agreement, only};
-use crate::http::problem::{Code, Problem};
-use crate::http::query::{Query, revision};
+use crate::http::data::consistent::failed;
 use crate::http::reply::HttpReply;
-use crate::http::route::{Request, Route};
+use crate::http::reply::problem::{Code, Problem, needs_agreement};
+use crate::http::request::Request;
+use crate::http::request::headers::only;
+use crate::http::request::query::{Query, revision};
+
+pub use audience::{Audience, Selection};
 
 static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -33,13 +33,13 @@ pub struct Watch {
     pub is_split: bool,
 }
 
-/// Which changes a watcher wants.
+/// Where in the bucket's changes a watch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     Now,
-    /// Those that follow the answer which has shown this revision. In a split bucket some may have lower ones.
+    /// The changes after the reply that showed this revision. In a split bucket some of them may have lower revisions.
     Revision(u64),
-    /// Exactly those after the event with this revision.
+    /// Exactly the changes after the event with this revision.
     Event(u64),
 }
 
@@ -50,7 +50,7 @@ pub enum Filter {
 }
 
 impl Watch {
-    pub(crate) fn route(bucket: &str, query: Query, request: &Request<'_>) -> Result<Route, Problem> {
+    pub(crate) fn parse(bucket: &str, query: Query, request: &Request<'_>) -> Result<Self, Problem> {
         let bucket = request.bucket(bucket)?;
         if bucket.mode == Mode::Available {
             return Err(needs_agreement("a watch", &bucket));
@@ -76,19 +76,16 @@ impl Watch {
         let last = only(request.headers, &LAST_EVENT_ID)?.filter(|id| !id.is_empty());
         let last = last.map(|id| revision_in(id, bucket.id));
         let start = last.transpose()?.map(Start::Event).or(query.from.map(Start::Revision));
-        let watch = Self {
+        Ok(Self {
             bucket: bucket.id,
             filter,
             start: start.unwrap_or(Start::Now),
             is_split: bucket.groups > 0,
-        };
-        Ok(match request.is_head {
-            true => Route::Answer(Self::head()),
-            false => Route::Watch(watch),
         })
     }
 
-    /// The answer, without its events. The connection serves no later request: it belongs to the watch's key.
+    /// The status and headers of the event stream. The connection serves no later request, because it belongs to the
+    /// key that opened the watch.
     #[must_use]
     pub fn head() -> HttpReply {
         let mut reply = HttpReply::text("text/event-stream", Bytes::new());
@@ -126,7 +123,7 @@ pub fn gone_below(revision: u64, mut problem: Problem) -> Problem {
     problem
 }
 
-/// A call of the feed, which may wait for changes for so long.
+/// A call to the change feed, which may wait `wait_ms` for changes.
 #[must_use]
 pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
     Command::Call(Call {
@@ -137,7 +134,7 @@ pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
     })
 }
 
-/// Reads its outcome.
+/// Reads the outcome of a [`call`].
 ///
 /// # Errors
 /// What the watcher is told, unless the call is repeated.

@@ -7,13 +7,14 @@ use torc_core::model::command::{Batch, Command, Keys, KeysStart, KeysWant};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Outcome};
 
-use crate::resp::answer::{Answer, Next, Turn, misfit};
-use crate::resp::refused;
-use crate::resp::scope::Scope;
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, misfit};
+use crate::resp::host::scope::Scope;
+use crate::resp::wire::refused::of_failure;
 
-/// As many as a batch runs at a time.
+/// The most slices: as many commands as the core runs of a batch at a time.
 const SLICES_MAX: u64 = 32;
-/// A count that is under way asks so often in a row for a page that came too late, or met a busy node.
+/// How often in a row a slice asks again for a page that timed out or met a busy node.
 const RETRIES_MAX: u8 = 3;
 
 #[derive(Debug)]
@@ -51,12 +52,11 @@ impl Count {
         (count.pages(), Answer::Count(count))
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Takes the next page of each slice.
+    /// Handles the next page of each slice.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
@@ -72,7 +72,7 @@ impl Count {
                     self.slices.push(slice);
                     continue;
                 }
-                Some(Outcome::Failed(failure)) => return Err(refused::of_failure(&failure)),
+                Some(Outcome::Failed(failure)) => return Err(of_failure(&failure)),
                 Some(_) | None => return Err(misfit(&Answer::Count(self))),
             };
             self.keys = self.keys.saturating_add(page.counted);

@@ -10,29 +10,30 @@ use torc_core::model::keyspace::{KeyView, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
 use crate::resp::answer::items::Items;
-use crate::resp::answer::{Answer, Next, Turn, delete_found, line_of, note_written};
-use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::refused::Refused;
-use crate::resp::scope::Scope;
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next, delete_found, note_written};
+use crate::resp::host::scope::Scope;
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::{Refused, of_failure};
 
-/// What is asked for each key or field, and what the outcomes make.
+/// The command that runs in parts, and the reply that it builds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Gathering {
     /// MGET: an array of strings.
     Get,
     /// MSET: OK.
     Set,
-    /// DEL: how many were there.
+    /// DEL: the number of keys that existed.
     Delete,
-    /// EXISTS: how many are there.
+    /// EXISTS: the number of keys that exist.
     Exists,
     /// HMGET: an array of values.
     GetFields,
-    /// HSET: how many are new.
+    /// HSET: the number of new fields.
     SetFields,
     /// HMSET: OK.
     SetFieldsOk,
-    /// HDEL: how many were there.
+    /// HDEL: the number of fields that existed.
     DeleteFields,
 }
 
@@ -91,9 +92,9 @@ pub(crate) struct Gather {
     part: Range<usize>,
     /// Fields before this argument were found to have long values.
     long_until: usize,
-    /// Most of those fields that a part has.
+    /// The most fields in a part before `long_until`.
     long_items_max: usize,
-    /// What that part has found, which is to be deleted before the next one is asked.
+    /// Deletes for the values that the last part has found. They run before the next part.
     found: Vec<Command>,
     reply: Items,
     sum: i64,
@@ -152,17 +153,16 @@ impl Gather {
         }
     }
 
-    /// Where and how it runs.
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// What was gathered for the reply.
+    /// The memory gathered for the reply.
     pub(crate) fn held_bytes(&self) -> usize {
         self.reply.held_bytes()
     }
 
-    /// Takes the outcome of a part.
+    /// Handles the outcome of a part.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
@@ -214,7 +214,7 @@ impl Gather {
 
     fn line_of(&self, failure: &Failure) -> Cow<'static, str> {
         if self.written == 0 {
-            return line_of(failure);
+            return of_failure(failure);
         }
         let unknown = Failure {
             cause: failure.cause.clone(),
@@ -223,7 +223,7 @@ impl Gather {
         let (written, what) = (self.written, self.what);
         let items = (self.words.args().len() - what.first()) / what.words();
         let named = if what.is_of_fields() { "fields" } else { "keys" };
-        format!("{}; {written} of {items} {named} were written", line_of(&unknown)).into()
+        format!("{}; {written} of {items} {named} were written", of_failure(&unknown)).into()
     }
 
     fn item(&mut self, index: usize, outcome: Outcome, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
@@ -296,7 +296,7 @@ impl Gather {
         Ok(())
     }
 
-    /// Keeps the worst: what is unknown says more than what was certainly not done.
+    /// Keeps the worst failure: one with an unknown result outranks one that certainly did nothing.
     fn fail(&mut self, failure: Failure) {
         let is_worse = self
             .failure

@@ -6,14 +6,15 @@ use bytes::{Buf, BytesMut};
 use torc_core::base::limits::GATHER_BYTES_MAX;
 use torc_core::model::outcome::{Cause, Failure};
 
-use crate::resp::writer::{Protocol, Writer};
+use crate::resp::wire::refused::of_failure;
+use crate::resp::wire::writer::{Protocol, Writer};
 
 /// The longest array header: a type marker, ten digits and a line ending.
 const HEAD_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Items {
-    /// What is to be the head, then the items.
+    /// Room for the array's header, then the encoded items.
     bytes: BytesMut,
     count: usize,
 }
@@ -29,7 +30,7 @@ impl Items {
     /// Adds what `write` writes as one item.
     ///
     /// # Errors
-    /// TOOLARGE: all of them are longer than an answer may be.
+    /// TOOLARGE, if the items together exceed the longest reply.
     pub(crate) fn add(
         &mut self,
         protocol: Protocol,
@@ -41,12 +42,12 @@ impl Items {
         fits(self.bytes.len())
     }
 
-    /// What they hold.
+    /// The memory of the items.
     pub(crate) fn held_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Writes the array, or the map if each item was a pair. What is long is not copied.
+    /// Writes the array, or the map if each item was a pair. The buffer is moved into an empty output, not copied.
     pub(crate) fn write(mut self, are_pairs: bool, reply: &mut Writer<'_>) {
         let mut head = BytesMut::with_capacity(HEAD_BYTES);
         let (out, protocol) = (&mut head, reply.protocol);
@@ -70,7 +71,7 @@ impl Items {
 pub(crate) fn fits(bytes: usize) -> Result<(), Cow<'static, str>> {
     if bytes > GATHER_BYTES_MAX {
         let limit = GATHER_BYTES_MAX as u64;
-        return Err(super::line_of(&Failure::refused(Cause::ResultTooLarge { limit })));
+        return Err(of_failure(&Failure::refused(Cause::ResultTooLarge { limit })));
     }
     Ok(())
 }

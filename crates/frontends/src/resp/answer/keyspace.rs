@@ -6,9 +6,7 @@
 //! the order of their hashes.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
@@ -17,11 +15,14 @@ use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{KeysPage, Outcome};
-use torc_redis::{JobBuilder, RedisReplies, Reply};
+use torc_redis::RedisReplies as _;
+use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::{Answer, Next, Turn};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next};
 use crate::resp::host::Host;
-use crate::resp::refused;
+use crate::resp::host::key_counts::{CachedCount, KeyCount};
+use crate::resp::wire::refused::of_failure;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
@@ -32,35 +33,10 @@ const PAGES_MAX: u32 = 20;
 /// took more.
 const KEPT_MS: [u64; 2] = [1_000, 5_000];
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Count {
-    keys: u64,
-    expiring: u64,
-    mean_ttl_ms: u64,
-}
-
-/// The last count of each bucket, for all connections of a node: when it was made, and for how long it is good.
-#[derive(Debug, Default)]
-pub struct KeyCounts(Mutex<BTreeMap<BucketId, (Count, Wall, u64)>>);
-
-impl KeyCounts {
-    fn find(&self, bucket: BucketId, now: Wall) -> Option<(Count, bool)> {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (count, at, kept_ms) = counts.get(&bucket)?;
-        Some((*count, now.0.abs_diff(at.0) < *kept_ms))
-    }
-
-    fn keep(&self, bucket: BucketId, count: Count, kept_ms: u64, host: &dyn Host) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        counts.retain(|bucket, _| host.catalog().bucket(*bucket).is_some());
-        counts.insert(bucket, (count, host.now(), kept_ms));
-    }
-}
-
 /// An INFO that waits for counts.
 #[derive(Debug)]
 pub(crate) struct Keyspace {
-    /// All that comes before the lines.
+    /// The text of INFO before the databases' lines.
     text: String,
     databases: Vec<Database>,
     is_named: bool,
@@ -72,11 +48,19 @@ pub(crate) struct Keyspace {
 struct Database {
     number: u64,
     bucket: BucketId,
-    count: Count,
+    count: KeyCount,
     /// `None` once nothing more is asked.
     next: Option<Question>,
-    /// What the walk has seen so far: keys, those that expire, and the sum of their ttls.
-    seen: (u64, u64, u64),
+    seen: Seen,
+}
+
+/// What the walk over an available bucket has seen so far.
+#[derive(Debug, Default)]
+struct Seen {
+    keys: u64,
+    expiring: u64,
+    /// The sum of the expiring keys' times to live.
+    ttls_ms: u64,
 }
 
 #[derive(Debug)]
@@ -97,19 +81,20 @@ impl Keyspace {
     ) -> Self {
         let now = host.now();
         let database = |(number, bucket): (u64, &Bucket)| {
-            let known = host.key_counts().and_then(|counts| counts.find(bucket.id, now));
-            let (count, is_good) = known.unwrap_or_default();
+            let known = host.key_counts().and_then(|counts| counts.find(bucket.id));
+            let count = known.map(|known| known.count).unwrap_or_default();
+            let is_fresh = known.is_some_and(|known| known.is_fresh(now));
             let next = match bucket.mode {
                 Mode::Consistent if bucket.groups > 0 => host.is_founded(bucket.id).then_some(Question::Groups),
                 Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leader),
-                Mode::Available => (is_named || !is_good).then_some(Question::Page(KeysStart::Beginning)),
+                Mode::Available => (is_named || !is_fresh).then_some(Question::Page(KeysStart::Beginning)),
             };
             Database {
                 number,
                 bucket: bucket.id,
                 count,
                 next,
-                seen: (0, 0, 0),
+                seen: Seen::default(),
             }
         };
         Self {
@@ -121,7 +106,7 @@ impl Keyspace {
         }
     }
 
-    /// What is still to be asked.
+    /// The next batch of requests for counts; `None` if all are done or the time is up.
     pub(crate) fn command(&self, now: Wall) -> Option<Command> {
         let timeout_ms = if self.is_named { TIMEOUT_MS_REDIS } else { TIMEOUT_MS };
         let left_ms = u64::from(timeout_ms).saturating_sub(now.0.abs_diff(self.since.0));
@@ -133,7 +118,7 @@ impl Keyspace {
         (left_ms > 0 && !commands.is_empty()).then_some(Command::Batch(Batch { commands }))
     }
 
-    /// Takes the outcome of that.
+    /// Handles the outcome of [`Self::command`].
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
@@ -146,11 +131,16 @@ impl Keyspace {
             let kept_ms = match outcomes.next() {
                 Some(Outcome::Replies(replies, _)) => database.on_replies(&replies.decode().unwrap_or_default()),
                 Some(Outcome::Keys(page)) => Some(database.on_page(page, self.pages, now)),
-                Some(Outcome::Failed(failure)) if self.is_named => return Err(refused::of_failure(&failure)),
+                Some(Outcome::Failed(failure)) if self.is_named => return Err(of_failure(&failure)),
                 Some(_) | None => None,
             };
             if let Some((counts, kept_ms)) = turn.host.key_counts().zip(kept_ms) {
-                counts.keep(database.bucket, database.count, kept_ms, &*turn.host);
+                let cached = CachedCount {
+                    count: database.count,
+                    counted_at: turn.host.now(),
+                    kept_ms,
+                };
+                counts.keep(database.bucket, cached, turn.host.catalog());
             }
         }
         if let Some(command) = self.command(now).filter(|_| self.is_named || self.pages < PAGES_MAX) {
@@ -163,7 +153,7 @@ impl Keyspace {
     /// The whole INFO, with the counts that there are.
     pub(crate) fn into_text(mut self) -> String {
         for Database { number, count, .. } in self.databases.iter().filter(|database| database.count.keys > 0) {
-            let Count {
+            let KeyCount {
                 keys,
                 expiring,
                 mean_ttl_ms,
@@ -183,7 +173,7 @@ impl Database {
         Some(match self.next.as_ref()? {
             question @ (Question::Leader | Question::Groups) => {
                 let mut job = JobBuilder::pipeline();
-                // A leader of release 0.2 knows only this. In a split bucket the call would end with it.
+                // A leader of release 0.2 knows only DBSIZE. In a split bucket the call would end after that command.
                 if matches!(question, Question::Leader) {
                     job.push(["dbsize"]);
                 }
@@ -205,7 +195,8 @@ impl Database {
         })
     }
 
-    /// These answer for how long the count is good.
+    /// Takes the count from a leader's replies. Like `on_page`, it returns for how many milliseconds the count may be
+    /// reused.
     fn on_replies(&mut self, replies: &[Reply]) -> Option<u64> {
         let numbers = match replies {
             [.., Reply::Array(numbers)] => numbers,
@@ -215,7 +206,7 @@ impl Database {
             Some(Reply::Integer(number)) => u64::try_from(*number).ok(),
             Some(_) | None => None,
         };
-        self.count = Count {
+        self.count = KeyCount {
             keys: number(0)?,
             expiring: number(1).unwrap_or(0),
             mean_ttl_ms: number(2).unwrap_or(0),
@@ -224,7 +215,11 @@ impl Database {
     }
 
     fn on_page(&mut self, page: KeysPage, pages: u32, now: Wall) -> u64 {
-        let (keys, expiring, ttls_ms) = &mut self.seen;
+        let Seen {
+            keys,
+            expiring,
+            ttls_ms,
+        } = &mut self.seen;
         *keys += page.items.len() as u64;
         for at in page.items.iter().filter_map(|item| item.expires_at) {
             *expiring += 1;
@@ -236,7 +231,7 @@ impl Database {
             .and_then(|next| RecordKey::hash_from(self.bucket, next));
         let walked = end.map_or(1 << u64::BITS, |hash| u128::from(hash).max(1));
         let scaled = |seen: u64| u64::try_from((u128::from(seen) << u64::BITS) / walked).unwrap_or(seen);
-        self.count = Count {
+        self.count = KeyCount {
             keys: scaled(*keys),
             expiring: scaled(*expiring),
             mean_ttl_ms: *ttls_ms / (*expiring).max(1),

@@ -1,18 +1,19 @@
-//! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further
-//! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
+//! Answers: the state machines that turn outcomes into Redis replies, mostly for available buckets. Most take one
+//! outcome; some submit further commands to the core. An answer writes only when it is complete: until then nothing of
+//! it may be in the output.
 
 mod count;
-mod early;
+mod field;
 mod gather;
 mod hash;
 mod hash_scan;
 mod items;
-mod job;
 mod joined;
 mod keyspace;
 mod random;
 mod string;
 mod transfer;
+mod turn;
 mod walk;
 
 use std::borrow::Cow;
@@ -21,71 +22,41 @@ use torc_core::base::id::BucketId;
 use torc_core::model::causality::{ClientContext, token};
 use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
 use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
-use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
+use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::seal::Seal;
-use torc_redis::RedisReplies;
+use torc_redis::RedisReplies as _;
 
-use crate::resp::errand::Errand;
-use crate::resp::host::Host;
-use crate::resp::refused::{self, Refused};
-use crate::resp::scope::Scope;
+use crate::resp::consistent::job::JobRun;
+use crate::resp::host::request::HostRequest;
+use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;
-use crate::resp::writer::Writer;
+use crate::resp::wire::refused::{Refused, of_failure};
+use crate::resp::wire::writer::Writer;
 
 pub(crate) use count::Count;
-pub use early::EarlyReplies;
-pub(crate) use early::MISFIT;
 pub(crate) use gather::{Gather, Gathering};
 pub(crate) use hash::AllFields;
 pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
-pub(crate) use job::{DIVIDED_BYTES_MAX, Purpose, Run};
 pub(crate) use joined::Joined;
-pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
 pub(crate) use transfer::{Destination, Transfer};
+pub(crate) use turn::Turn;
 pub(crate) use walk::Walk;
 pub(crate) use walk::{Keys, Scan};
 
-/// What an answer may look at while it writes.
-pub(crate) struct Turn<'a> {
-    /// Where it writes.
-    pub reply: Writer<'a>,
-    pub session: &'a mut Session,
-    pub host: &'a mut dyn Host,
-    /// The longest reply that the memory budget allows.
-    pub room: usize,
-    /// Counts the replies refused for lack of memory.
-    pub over_budget: &'a mut u64,
-}
-
-impl Turn<'_> {
-    /// Called before writing a reply that may repeat a value, and so be far longer than what was read.
-    ///
-    /// # Errors
-    /// TOOLARGE, BUSY.
-    fn check_length(&mut self, bytes: usize) -> Result<(), Cow<'static, str>> {
-        items::fits(bytes)?;
-        if bytes > self.room {
-            *self.over_budget += 1;
-            return Err(line_of(&Failure::refused(Cause::NoMemory)));
-        }
-        Ok(())
-    }
-}
-
-/// What an outcome led to.
+/// What follows after an answer has handled an outcome.
 #[derive(Debug)]
 pub(crate) enum Next {
     /// The reply is written.
     Done,
-    /// One more command, whose outcome this answer takes.
+    /// Submit another command, and give its outcome to this answer.
     Ask(Command, Answer),
-    /// The same for an errand.
-    Send(Errand, Answer),
+    /// Send a request to the host, and give its outcome to this answer.
+    Send(HostRequest, Answer),
 }
 
 /// A time to live as a command shows it.
@@ -97,26 +68,26 @@ pub(crate) struct TtlForm {
     pub is_absolute: bool,
 }
 
-/// What becomes of an outcome.
+/// How a command's outcome becomes its reply.
 #[derive(Debug)]
 pub(crate) enum Answer {
     /// Nothing: the reply is written already.
     Silent,
     /// The replies of a consistent bucket.
-    Job(Run),
-    /// An errand that is sent when its turn comes.
-    Errand(Box<Errand>),
-    /// The reply that an errand has brought.
+    Job(JobRun),
+    /// A request for the host, which is sent once all earlier commands are answered.
+    HostRequest(Box<HostRequest>),
+    /// The reply in the outcome of a host request.
     Told,
-    /// The first call of the tracker for a bucket. Only CLIENT TRACKING has a reply.
+    /// The tracker's first call for a bucket. Only CLIENT TRACKING replies, with OK.
     Following { bucket: BucketId, says_ok: bool },
     /// MOVE, COPY, MIGRATE.
     Transfer(Box<Transfer>),
     /// WAIT, WAITAOF.
     Holders { is_of_disks: bool },
-    /// OK, if it was written.
+    /// OK, if the write succeeded.
     Ok,
-    /// 1, if it was written.
+    /// 1, if the write succeeded.
     One,
     /// A number.
     Integer,
@@ -132,9 +103,9 @@ pub(crate) enum Answer {
     Kind,
     /// OBJECT ENCODING.
     Encoding,
-    /// OBJECT REFCOUNT and its kin: this number if the key is there.
+    /// OBJECT REFCOUNT and IDLETIME: this number if the key exists, or nil.
     IfThere(i64),
-    /// TTL and its kin.
+    /// TTL, PTTL, EXPIRETIME, PEXPIRETIME.
     Ttl(TtlForm),
     /// DEL in a bucket with siblings: deletes what was found.
     DeleteFound(Target),
@@ -158,12 +129,12 @@ pub(crate) enum Answer {
     Joined(Box<Joined>),
     /// TORC.GET, with the seal of the context.
     Siblings(Box<Seal>),
-    /// TORC.PUT, likewise.
+    /// TORC.PUT, with the seal of the context.
     Context(Box<Seal>),
 }
 
 impl Answer {
-    /// Takes the outcome of the command that was asked.
+    /// Handles the outcome of the submitted command.
     pub(crate) fn on(self, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
         let written = match self.reply_to(outcome, turn) {
             Ok(next) => return next,
@@ -173,7 +144,7 @@ impl Answer {
         Next::Done
     }
 
-    /// What it has gathered so far for its reply.
+    /// The memory that the answer has gathered for its reply so far.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::AllFields(all) => all.held_bytes(),
@@ -185,7 +156,7 @@ impl Answer {
         }
     }
 
-    /// Where and how a command runs that may take several parts.
+    /// The scope of a command that may run in several parts.
     pub(crate) fn scope(&self) -> Option<&Scope> {
         match self {
             Self::AllFields(all) => Some(all.scope()),
@@ -196,7 +167,7 @@ impl Answer {
         }
     }
 
-    /// The reply of an answer for which nothing was asked.
+    /// Writes the reply of an answer that needs nothing from the core.
     pub(crate) fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
         match self {
             Self::Silent => {}
@@ -239,7 +210,7 @@ impl Answer {
                 turn.reply.reply(reply);
                 Ok(Next::Done)
             }
-            Outcome::Failed(failure) => Err(refused::of_failure(&failure)),
+            Outcome::Failed(failure) => Err(of_failure(&failure)),
             Outcome::Found(found) => self.on_found(*found, turn),
             Outcome::Written(written) => {
                 note_written(written.answered, turn.session);
@@ -377,9 +348,4 @@ fn kind_of(view: &KeyView) -> Option<KeyKind> {
 /// The error for an outcome that does not match its command.
 fn misfit(answer: &Answer) -> Cow<'static, str> {
     format!("ERR the node gave no fitting answer to {answer:?}").into()
-}
-
-/// The line of a failure, for answers of several outcomes.
-fn line_of(failure: &Failure) -> Cow<'static, str> {
-    refused::of_failure(failure)
 }

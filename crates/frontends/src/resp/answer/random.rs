@@ -2,17 +2,17 @@
 
 use std::borrow::Cow;
 
-use crate::resp::answer::Turn;
-use crate::resp::answer::hash::{Field, weight};
+use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::items::fits;
-use crate::resp::writer::Protocol;
+use crate::resp::answer::turn::Turn;
+use crate::resp::wire::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.
 pub(crate) const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(crate) struct RandomFields {
-    /// Not given: one field, as a string. Negative: that many, and one may come twice.
+    /// The count argument. `None` asks for one field, as a string. A negative count allows repeats.
     count: Option<i64>,
     /// WITHVALUES.
     with_values: bool,
@@ -30,7 +30,7 @@ impl RandomFields {
         }
     }
 
-    /// Some of the fields to choose from.
+    /// Adds fields to choose from.
     ///
     /// # Errors
     /// TOOLARGE.
@@ -40,7 +40,7 @@ impl RandomFields {
         fits(self.bytes)
     }
 
-    /// What the fields hold.
+    /// The memory of the fields read so far.
     pub(crate) fn held_bytes(&self) -> usize {
         self.bytes
     }

@@ -8,10 +8,13 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
-use torc_redis::{JobBuilder, RedisReplies, Reply};
+use torc_redis::RedisReplies as _;
+use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::{Answer, Next, Turn, line_of};
-use crate::resp::errand::{Errand, Sending};
+use crate::resp::answer::turn::Turn;
+use crate::resp::answer::{Answer, Next};
+use crate::resp::host::request::{HostRequest, RemoteCommands};
+use crate::resp::wire::refused::of_failure;
 
 const IN_BOTH_PLACES: &str = "ERR a key was written while it was copied, so all are in both places now";
 const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the command";
@@ -20,8 +23,8 @@ const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the comm
 pub(crate) enum Destination {
     /// A bucket, and the key's name there.
     Bucket(BucketId, Bytes),
-    /// Its batches hold what comes before the keys.
-    Server(Sending),
+    /// Another server. The batches hold the commands that precede the keys: AUTH and SELECT.
+    Server(RemoteCommands),
 }
 
 #[derive(Debug)]
@@ -34,7 +37,7 @@ pub(crate) struct Transfer {
     keys: Vec<Bytes>,
     revision: u64,
     stage: Stage,
-    /// What the server has said against one of several keys.
+    /// The first error that the other server has replied with.
     refusal: Option<String>,
     bytes: usize,
 }
@@ -43,7 +46,7 @@ pub(crate) struct Transfer {
 enum Stage {
     Dump,
     Restore,
-    /// With the revision of the bucket that has got the copy.
+    /// Deletes the source. Holds the destination bucket's revision after the copy.
     Delete(u64),
     /// The key was written meanwhile, so its copy is deleted.
     TakeBack,
@@ -83,11 +86,11 @@ impl Transfer {
         self.bytes = 0;
         let mut replies = match (outcome, self.stage) {
             (Outcome::Replies(replies, _), _) => replies.decode().ok_or(MISFIT)?,
-            (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(line_of(&failure)),
+            (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(of_failure(&failure)),
             (Outcome::Failed(failure), _) => {
                 return Err(format!(
                     "UNKNOWN the key was copied, and may still be in both places: {}",
-                    line_of(&failure)
+                    of_failure(&failure)
                 )
                 .into());
             }
@@ -160,20 +163,20 @@ impl Transfer {
                 let command = transaction(*bucket, &[], restores);
                 Ok(Next::Ask(command, self.at(Stage::Restore)))
             }
-            Destination::Server(sending) => {
-                let mut sending = sending.clone();
-                sending.batches.push(restores);
-                Ok(Next::Send(Errand::Send(sending), self.at(Stage::Restore)))
+            Destination::Server(remote) => {
+                let mut remote = remote.clone();
+                remote.batches.push(restores);
+                Ok(Next::Send(HostRequest::Send(remote), self.at(Stage::Restore)))
             }
         }
     }
 
-    /// Takes the lines of the other server. Keys that it has refused stay.
+    /// Handles the other server's replies. Keys that it has refused stay in the source.
     fn on_sent(mut self: Box<Self>, lines: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
-        let Destination::Server(sending) = &self.destination else {
+        let Destination::Server(remote) = &self.destination else {
             return Err(MISFIT.into());
         };
-        let first = sending.batches.iter().map(Vec::len).sum();
+        let first = remote.batches.iter().map(Vec::len).sum();
         self.refusal = lines
             .iter()
             .find_map(error_in)

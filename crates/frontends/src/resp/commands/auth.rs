@@ -1,8 +1,8 @@
-//! Authentication: AUTH, the same within HELLO, and ACL. No reply repeats a word of theirs.
+//! Authentication: AUTH, the option AUTH of HELLO, and ACL. No reply repeats their arguments, which may be secret.
 
 use crate::resp::access;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::wire::refused::Refused;
 
 /// After this many wrong keys in a row the connection is closed.
 const TRIES_MAX: u8 = 3;
@@ -12,7 +12,7 @@ pub(crate) const HELLO_WITHOUT_KEY: &str = "NOAUTH HELLO must be called with the
     protocol version at the same time";
 
 /// `AUTH [user] key`. An unsecured node answers as a Redis without a password.
-pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn auth(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (user, key) = match call.args.len() {
         2 => (None, call.args.at(1)),
         3 => (Some(call.args.at(1)), call.args.at(2)),
@@ -27,7 +27,7 @@ pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
         return Ok(refused);
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// At an unsecured node the default user needs no password, and there is no other.
@@ -38,8 +38,9 @@ pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
     (user == b"default").then_some(()).ok_or(Refused::of(WRONG_KEY))
 }
 
-/// Shows a key to a secured node. If the command ends here, its error is written, and this is its plan.
-pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<Plan> {
+/// Checks a key at a secured node. Returns `None` on success; otherwise the error is written, and the plan ends the
+/// command.
+pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<CommandPlan> {
     let before = call.host.identity().clone();
     let fits = call.host.authenticate(user, key);
     let (session, identity) = (&mut *call.session, call.host.identity());
@@ -50,7 +51,8 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
     {
         tracking.begin_anew();
     }
-    // A client could not tell that some of its subscriptions have ended.
+    // If the new user may not keep the subscriptions, the connection is closed: the client could not tell that some had
+    // ended.
     let has_lost = (session.subscriber.as_ref()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
     if has_lost {
         session.subscriber = None;
@@ -59,19 +61,23 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
         session.wrong_keys += 1;
         call.reply.error(WRONG_KEY);
         let is_last = has_lost || session.wrong_keys >= TRIES_MAX;
-        return Some(if is_last { Plan::RepliedLast } else { Plan::Replied });
+        return Some(if is_last {
+            CommandPlan::RepliedLast
+        } else {
+            CommandPlan::Replied
+        });
     }
-    (session.wrong_keys, session.stranger_bytes) = (0, 0);
+    (session.wrong_keys, session.unauthenticated_bytes) = (0, 0);
     session.channels.roster.note_user(session.id, Some(&identity.user));
     has_lost.then(|| {
         call.reply
             .error("NOPERM the connection has subscriptions that its new user may not have, so it is closed");
-        Plan::RepliedLast
+        CommandPlan::RepliedLast
     })
 }
 
 /// `ACL WHOAMI`
-pub(crate) fn acl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn acl(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match (call.args.at(1).to_ascii_lowercase().as_slice(), call.args.len()) {
         (b"whoami", 2) => call.reply.bulk(call.host.identity().user.as_bytes()),
         (b"help", 2) => call.reply.lines(&["ACL WHOAMI"]),
@@ -82,5 +88,5 @@ pub(crate) fn acl(call: &mut Call<'_>) -> Result<Plan, Refused> {
             ));
         }
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

@@ -9,14 +9,15 @@ use std::sync::Arc;
 
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
-use crate::resp::call::{Call, Plan};
-use crate::resp::discovery::{Discovery, RedisNode};
-use crate::resp::refused::Refused;
-use crate::resp::writer::Writer;
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::host::discovery::{Discovery, RedisNode};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
 
 const HELP: &[&str] = &["CLUSTER (SLOTS|SHARDS|NODES|INFO|MYID)", "CLUSTER KEYSLOT <key>"];
 
-/// Some clients turn into cluster clients as soon as CLUSTER answers, and then refuse commands across slots.
+/// The topology, or an error without `redis_cluster`. The emulation is optional because some clients turn into cluster
+/// clients as soon as CLUSTER answers, and then refuse commands across slots.
 fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
     let discovery = call.host.discovery();
     if discovery.is_cluster {
@@ -30,29 +31,29 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
 }
 
 /// `READONLY`: followers may answer the connection's reads, until it writes or watches a key.
-pub(crate) fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readonly(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_watching = call.session.watches.are_outside(None);
     call.session.reads_stale = !is_watching && !call.host.discovery().ignores_readonly;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `READWRITE`
-pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.reads_stale = false;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `ASKING`: any node takes any command.
-pub(crate) fn asking(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn asking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     discovery(call)?;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// `CLUSTER SLOTS|SHARDS|NODES|INFO|MYID`, `CLUSTER KEYSLOT key`
-pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn cluster(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let discovery = discovery(call)?;
     let subcommand = call.args.words().nth(1).ok_or_else(|| Refused::arity("cluster"))?;
     let reply = &mut call.reply;
@@ -73,7 +74,7 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
         }
         _ => return Err(call.unknown_subcommand()),
     }
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// The nodes with slots, by their index.

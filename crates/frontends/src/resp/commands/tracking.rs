@@ -8,21 +8,21 @@ use torc_core::base::features;
 use torc_redis::Reply;
 
 use crate::resp::answer::Answer;
-use crate::resp::call::{Call, Plan};
-use crate::resp::refused::Refused;
+use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::tracking::{Tracking, TrackingOptions};
+use crate::resp::wire::refused::Refused;
 
-/// All prefixes of a connection together.
+/// The most bytes of all prefixes of a connection together.
 const PREFIX_BYTES_MAX: usize = 16 << 10;
 const PREFIX_BYTES: usize = 16;
 
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix]… [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
-pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let mut options = options(call)?;
     if call.args.is(2, "off") {
         call.session.tracking = None;
         call.reply.ok();
-        return Ok(Plan::Replied);
+        return Ok(CommandPlan::Replied);
     } else if !call.args.is(2, "on") {
         return Err(Refused::SYNTAX);
     }
@@ -60,7 +60,7 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     options.prefixes.as_mut().map(check_prefixes).transpose()?;
     let bucket = call.consistent_bucket().filter(|_| options.prefixes.is_some());
     if options.prefixes.is_some() && bucket.is_none() {
-        // It would wait for invalidations that never come.
+        // BCAST needs a consistent bucket. In any other, the client would wait for invalidations that never come.
         let name = call.session.bucket_name(call.host.catalog()).to_owned();
         call.need(Need::Read(&name))?;
         return Err(call.needs_agreement("client tracking bcast"));
@@ -70,7 +70,7 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
         Box::new(Tracking::new(
             TrackingOptions::default(),
             Arc::clone(&mailbox),
-            Arc::clone(&session.shared),
+            Arc::clone(&session.shared.tracker),
         ))
     });
     tracking.see(call.host.catalog());
@@ -78,10 +78,10 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if let Some(bucket) = bucket
         && let Some(first) = tracking.follow(bucket)
     {
-        return Ok(Plan::Barrier(first, Answer::Following { bucket, says_ok: true }));
+        return Ok(CommandPlan::Barrier(first, Answer::Following { bucket, says_ok: true }));
     }
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 fn options(call: &Call<'_>) -> Result<TrackingOptions, Refused> {
@@ -117,7 +117,7 @@ fn options(call: &Call<'_>) -> Result<TrackingOptions, Refused> {
     }
 }
 
-/// Sorts them too.
+/// Sorts the prefixes, and checks their total size and that none overlaps another.
 fn check_prefixes(prefixes: &mut Vec<Bytes>) -> Result<(), Refused> {
     prefixes.sort();
     prefixes.dedup();

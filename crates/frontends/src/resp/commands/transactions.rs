@@ -11,21 +11,23 @@ use torc_core::model::bucket::Mode;
 use torc_redis::{Job, JobBuilder, RedisJob};
 
 use crate::resp::access;
-use crate::resp::answer::{Purpose, Run};
-use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::call::{Call, Plan};
+use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
-use crate::resp::session::{Checked, Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
+use crate::resp::session::Session;
+use crate::resp::session::choice::BucketChoice;
+use crate::resp::session::transaction::{Checked, TRANSACTION_BYTES_MAX, Transaction};
+use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
-use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::refused::Refused;
 
 /// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
 /// runs again.
 const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
-pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn multi(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
@@ -39,31 +41,32 @@ pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
     });
     call.session.reads_stale = false;
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }
 
 /// The bucket that a command chooses.
-fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<Choice> {
+fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<BucketChoice> {
     match spec.name {
-        "select" => Choice::database(args).ok(),
-        "torc.use" => Some(Choice::named(args)),
+        "select" => BucketChoice::database(args).ok(),
+        "torc.use" => Some(BucketChoice::named(args)),
         _ => None,
     }
 }
 
-/// Decides a command of a transaction, which an earlier one may have moved to another bucket.
+/// Checks the grants for a command of a transaction. An earlier SELECT or TORC.USE in it may have chosen the bucket
+/// `moved_to`.
 ///
 /// # Errors
 /// What the client lacks.
 pub(crate) fn check(
     spec: &CommandSpec,
     args: Args<'_>,
-    moved_to: Option<&Choice>,
+    moved_to: Option<&BucketChoice>,
     session: &Session,
     host: &dyn Host,
 ) -> Result<Permit, Denied> {
     let (catalog, rights) = (host.catalog(), &host.identity().rights);
-    // Whether a transaction may enter a bucket tells its mode.
+    // Choosing a bucket needs its read grant here, because whether a transaction may enter it reveals its mode.
     if let Some(next) = choice_of(spec, args)
         && let Some(name) = next.name(catalog)
     {
@@ -93,7 +96,7 @@ pub(crate) fn queue(
 ) -> Result<(), Refused> {
     let catalog = host.catalog();
     let bucket = session.readable_consistent_bucket(host);
-    // They would run after the transaction's reads.
+    // CLIENT TRACKING and CACHING would take effect only after the transaction's reads.
     let is_about_tracking = spec.name == "client" && (args.is(1, "tracking") || args.is(1, "caching"));
     if spec.has(NO_MULTI) || is_about_tracking || (may_change_user(spec, args) && !access::is_open(host)) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
@@ -134,7 +137,7 @@ pub(crate) fn queue(
 }
 
 /// `EXEC`
-pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let Some(transaction) = call.session.transaction.take() else {
         return Err(Refused::of("ERR EXEC without MULTI"));
     };
@@ -150,7 +153,8 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
         ));
     }
-    // Elsewhere each command is decided again when it runs, and only a new catalog can change the answer.
+    // Check the grants again. In an available bucket each command is also checked when it runs, so only a new catalog
+    // calls for it here.
     if let Some(checked) = &transaction.checked
         && (bucket.is_some() || !Arc::ptr_eq(&checked.catalog, call.host.catalog()))
     {
@@ -159,15 +163,15 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match (watches.into_keys(), bucket) {
         (None, _) => {
             call.reply.nil_array();
-            Ok(Plan::Replied)
+            Ok(CommandPlan::Replied)
         }
         (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction.commands),
-        (Some(_), None) => Ok(Plan::Transaction(transaction)),
+        (Some(_), None) => Ok(CommandPlan::Transaction(transaction)),
     }
 }
 
-/// Decides all commands against the buckets that they reach now. Those of a job reach the connection's, whatever the
-/// transaction chooses.
+/// Checks all queued commands against the buckets that they reach now. The commands of a job reach the connection's
+/// bucket, whatever the transaction selects.
 fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> Result<(), Refused> {
     let mut moved_to = None;
     for args in transaction.commands.iter().map(OwnedArgs::args) {
@@ -175,7 +179,7 @@ fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> 
         if let Err(denied) = check(spec, args, moved_to.as_ref(), call.session, call.host) {
             return Err(aborted(&access::refusal(spec, &denied, call.host)));
         }
-        let is_followed = |choice: &Choice| !is_job && choice.check(call.host.catalog()).is_ok();
+        let is_followed = |choice: &BucketChoice| !is_job && choice.check(call.host.catalog()).is_ok();
         moved_to = choice_of(spec, args).filter(is_followed).or(moved_to);
     }
     Ok(())
@@ -190,7 +194,7 @@ fn as_job(
     bucket: BucketId,
     watched: &[(Bytes, u64)],
     commands: LinkedList<OwnedArgs>,
-) -> Result<Plan, Refused> {
+) -> Result<CommandPlan, Refused> {
     let (catalog, limits) = (Arc::clone(call.host.catalog()), call.host.job_limits());
     let name = call.session.bucket_name(&catalog);
     let mut builder = JobBuilder::transaction(watched);
@@ -216,18 +220,18 @@ fn as_job(
     }
     let reply_bytes_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
     let purpose = if own.iter().any(Option::is_some) {
-        Purpose::Mixed(own)
+        JobPurpose::Mixed(own)
     } else {
-        Purpose::Pipeline(1)
+        JobPurpose::Pipeline(1)
     };
-    Ok(Plan::Job(Run {
+    Ok(CommandPlan::Job(JobRun {
         reply_bytes_min,
-        ..Run::new(bucket, builder.finish(), purpose)
+        ..JobRun::new(bucket, builder.finish(), purpose)
     }))
 }
 
 /// `DISCARD`
-pub(crate) fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn discard(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.take().is_none() {
         return Err(Refused::of("ERR DISCARD without MULTI"));
     }
@@ -235,7 +239,7 @@ pub(crate) fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `WATCH key …`
-pub(crate) fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR WATCH inside MULTI is not allowed"));
     }
@@ -249,20 +253,20 @@ pub(crate) fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "ERR a connection may watch {WATCHED_BYTES_MAX} bytes of keys, all in one bucket; send UNWATCH"
         )));
     }
-    // EXEC would pass although a stale read had missed a write from before the WATCH.
+    // WATCH ends READONLY. Otherwise EXEC could succeed although a stale read had missed a write from before the WATCH.
     call.session.reads_stale = false;
     let mut words: Vec<&[u8]> = call.args.words().collect();
     words[0] = b"torc.watch";
-    Ok(Plan::Job(Run::new(
+    Ok(CommandPlan::Job(JobRun::new(
         bucket,
         Job::of(&words),
-        Purpose::Watch(call.args.to_owned()),
+        JobPurpose::Watch(call.args.to_owned()),
     )))
 }
 
 /// `UNWATCH`
-pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.watches = Watches::default();
     call.reply.ok();
-    Ok(Plan::Replied)
+    Ok(CommandPlan::Replied)
 }

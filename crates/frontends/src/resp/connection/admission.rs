@@ -1,26 +1,26 @@
-//! Admission: finds a command's row and gets its permit. A stranger learns nothing of other commands than those that
-//! authenticate, and may send little.
+//! Admission: finds a command in the table and checks the client's grants. An unauthenticated client may send only a
+//! few bytes, and learns nothing about commands other than those that authenticate.
 
 use torc_core::access::{Denied, Need, Permit, Rights, allows};
 
 use super::Connection;
-use crate::resp::absent;
-use crate::resp::access::{self, NO_KEY, Needs};
-use crate::resp::args::Args;
+use crate::resp::access::{self, NO_KEY};
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
-use crate::resp::refused::Refused;
-use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED};
+use crate::resp::table::needs::Needs;
+use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED, unsupported};
+use crate::resp::wire::args::Args;
+use crate::resp::wire::refused::Refused;
 
-/// The most arguments of a command that the connection answers itself, which it does without a pause.
+/// The most arguments of a command that the connection answers itself. Such a command can't pause for other clients.
 const OWN_WORDS_MAX: usize = 1 << 14;
-/// What a client may send before it has authenticated.
-const STRANGER_BYTES_MAX: usize = 16 << 10;
-/// Each of its commands counts at least this much, so that the errors that it leaves unread are bounded too.
-const STRANGER_COMMAND_BYTES_MIN: usize = 64;
+/// The most bytes that a client may send before it has authenticated.
+const UNAUTHENTICATED_BYTES_MAX: usize = 16 << 10;
+/// Each unauthenticated command counts at least this many bytes, so that the error replies left unread are bounded too.
+const UNAUTHENTICATED_COMMAND_BYTES_MIN: usize = 64;
 
 impl Connection {
-    /// The row and the permit of a command that came in so many bytes.
+    /// Looks a command up and checks the client's grants. `bytes` is the command's size on the wire.
     #[inline]
     pub(super) fn admit(
         &mut self,
@@ -30,7 +30,7 @@ impl Connection {
     ) -> Result<(&'static CommandSpec, Permit), Refused> {
         let rights = &host.identity().rights;
         if matches!(rights, Rights::Stranger) {
-            return self.admit_stranger(args, bytes, host);
+            return self.admit_unauthenticated(args, bytes, host);
         }
         let is_open = matches!(rights, Rights::Open);
         let spec = self.look_up(args, is_open)?;
@@ -55,42 +55,40 @@ impl Connection {
     }
 
     #[cold]
-    fn admit_stranger(
+    fn admit_unauthenticated(
         &mut self,
         args: Args<'_>,
         bytes: usize,
         host: &mut dyn Host,
     ) -> Result<(&'static CommandSpec, Permit), Refused> {
-        self.session.stranger_bytes += bytes.max(STRANGER_COMMAND_BYTES_MIN);
-        if self.session.stranger_bytes > STRANGER_BYTES_MAX {
+        self.session.unauthenticated_bytes += bytes.max(UNAUTHENTICATED_COMMAND_BYTES_MIN);
+        if self.session.unauthenticated_bytes > UNAUTHENTICATED_BYTES_MAX {
             self.is_closing = true;
             return Err(Refused::of(too_much()));
         }
         let found = table::find(args.at(0));
-        let is_for_strangers = found.is_some_and(|spec| spec.needs == Needs::Nothing);
-        match allows(
-            &Rights::Stranger,
-            if is_for_strangers { Need::Nothing } else { Need::Key },
-        ) {
+        let needs_no_key = found.is_some_and(|spec| spec.needs == Needs::Nothing);
+        match allows(&Rights::Stranger, if needs_no_key { Need::Nothing } else { Need::Key }) {
             Ok(permit) => Ok((self.look_up(args, false)?, permit)),
             Err(denied) => {
-                // An unknown name may be a key in the wrong place.
+                // An unknown name is not logged: it may be a secret key in the wrong place.
                 host.on_denied(found.map_or("unknown", |spec| spec.name), &denied);
                 Err(Refused::of(NO_KEY))
             }
         }
     }
 
-    /// Counts input that held no command, if it was a stranger's.
+    /// Counts input that held no command towards an unauthenticated client's limit.
     pub(super) fn count_skipped(&mut self, bytes: usize, host: &dyn Host) {
         if host.identity().rights == Rights::Stranger {
-            self.session.stranger_bytes += bytes;
+            self.session.unauthenticated_bytes += bytes;
         }
     }
 
-    /// Closes a stranger's connection if it has no room for a partial command of so many bytes. True if it did.
-    pub(super) fn turn_away_stranger(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
-        let is_over = self.session.stranger_bytes.saturating_add(bytes) > STRANGER_BYTES_MAX
+    /// Closes the connection if the client is unauthenticated, and a partial command of `bytes` bytes would exceed its
+    /// limit. Returns true if it did.
+    pub(super) fn close_if_unauthenticated_beyond_limit(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
+        let is_over = self.session.unauthenticated_bytes.saturating_add(bytes) > UNAUTHENTICATED_BYTES_MAX
             && host.identity().rights == Rights::Stranger;
         if is_over {
             host.on_denied("unknown", &Denied::Unauthenticated);
@@ -102,7 +100,7 @@ impl Connection {
     #[inline]
     fn look_up(&self, args: Args<'_>, is_open: bool) -> Result<&'static CommandSpec, Refused> {
         let Some(spec) = table::find(args.at(0)).filter(|spec| !(is_open && spec.has(SECURED))) else {
-            return Err(absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
+            return Err(unsupported::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
         };
         if !spec.takes(args.len()) {
             return Err(Refused::arity(spec.name));
@@ -125,7 +123,7 @@ impl Connection {
 }
 
 fn too_much() -> String {
-    format!("{NO_KEY} A client may send {STRANGER_BYTES_MAX} bytes before AUTH")
+    format!("{NO_KEY} A client may send {UNAUTHENTICATED_BYTES_MAX} bytes before AUTH")
 }
 
 fn unknown_command(args: Args<'_>) -> Refused {

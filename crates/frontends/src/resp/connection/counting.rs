@@ -8,28 +8,23 @@ use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
-use crate::resp::access::Needs;
-use crate::resp::answer::{Purpose, Run};
-use crate::resp::args::Args;
-use crate::resp::call::Plan;
+use crate::resp::commands::call::CommandPlan;
+use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
+use crate::resp::pipeline::{Begun, PendingState};
 use crate::resp::session::Session;
-use crate::resp::slots::{Begun, State};
 use crate::resp::statistics::{ReplyKind, SlowCommand};
+use crate::resp::table::needs::Needs;
 use crate::resp::table::{self, CommandSpec, DATA, READ};
-
-/// A connection's last requests that were done, while they are of one operation. Threads would slow one another if each
-/// were added to the node's counts.
-#[derive(Debug, Default)]
-pub(crate) struct DoneRequests(Option<(Operation, u64)>);
+use crate::resp::wire::args::Args;
 
 /// What a handled command counts as. `None` if it is not about data, or if its job or its transaction counts for it.
 #[inline]
-pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&Plan>) -> Option<Operation> {
+pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&CommandPlan>) -> Option<Operation> {
     match plan {
-        Some(Plan::Key(command, _) | Plan::Barrier(command, _)) => Some(Operation::of(command)),
-        Some(Plan::Job(_) | Plan::Transaction(_)) => None,
-        Some(Plan::Replied) if spec.has(DATA | READ) => Some(Operation::Get),
+        Some(CommandPlan::Key(command, _) | CommandPlan::Barrier(command, _)) => Some(Operation::of(command)),
+        Some(CommandPlan::Job(_) | CommandPlan::Transaction(_)) => None,
+        Some(CommandPlan::Replied) if spec.has(DATA | READ) => Some(Operation::Get),
         Some(_) | None => spec.has(DATA).then_some(Operation::Other),
     }
 }
@@ -40,31 +35,14 @@ fn verdict_on(reply: &[u8]) -> Verdict {
     reply.strip_prefix(b"-").map_or(Verdict::Done, Verdict::of_redis_error)
 }
 
+/// Where the connection stood before a handler ran. It tells where the handler's reply has gone.
+#[derive(Clone, Copy)]
+pub(super) struct BeforeHandler {
+    pub next_ticket: u64,
+    pub output_bytes: usize,
+}
+
 impl Session {
-    #[inline]
-    pub(super) fn count_request(&mut self, operation: Operation, verdict: Verdict) {
-        match &mut self.done.0 {
-            _ if verdict != Verdict::Done => self.shared.requests.add(operation, verdict, 1),
-            Some((last, count)) if *last == operation => *count += 1,
-            _ => {
-                self.flush_done();
-                self.done.0 = Some((operation, 1));
-            }
-        }
-    }
-
-    fn flush_done(&mut self) {
-        if let Some((operation, count)) = self.done.0.take() {
-            self.shared.requests.add(operation, Verdict::Done, count);
-        }
-    }
-
-    /// Adds what the connection has counted by itself to the node's counts.
-    pub(crate) fn flush_counts(&mut self) {
-        self.tally.flush(&self.shared.statistics);
-        self.flush_done();
-    }
-
     #[inline]
     fn count(
         &mut self,
@@ -77,7 +55,7 @@ impl Session {
         let statistics = &self.shared.statistics;
         self.tally.note(statistics, spec, time_us, kind);
         if statistics.slow_log.wants(time_us) {
-            // They may hold a key or a password.
+            // The arguments of these commands may hold a secret key or a password.
             let is_secret = spec.needs == Needs::Nothing || matches!(spec.name, "config" | "migrate" | "acl");
             let (bucket, words) = shown();
             let bucket = bucket.and_then(|bucket| host.catalog().bucket(bucket));
@@ -92,7 +70,7 @@ impl Session {
         }
     }
 
-    /// Counts a command that had a slot.
+    /// Counts a command that was pending, now that it has its reply.
     pub(super) fn count_begun(&mut self, begun: Option<Begun>, reply: &[u8], host: &dyn Host) {
         let Some(Begun {
             spec,
@@ -138,17 +116,17 @@ impl Session {
     }
 
     /// Counts the commands of a job that have these replies.
-    pub(super) fn count_job(&mut self, run: &Run, replies: &[Reply], host: &dyn Host) {
+    pub(super) fn count_job(&mut self, run: &JobRun, replies: &[Reply], host: &dyn Host) {
         match (&run.purpose, &replies[0]) {
-            (Purpose::Pin(_), Reply::Array(_)) => {}
+            (JobPurpose::Pin(_), Reply::Array(_)) => {}
             (_, Reply::Array(inner)) if run.job.is_transaction() => self.count_calls(inner),
             _ => self.count_calls(replies),
         }
         let replies = match (&run.purpose, &replies[0]) {
-            (Purpose::Watch(_), _) => return,
-            // Unless it has failed, the command itself comes next.
-            (Purpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
-            (Purpose::Pin(_), _) => return,
+            (JobPurpose::Watch(_), _) => return,
+            // A pin job is not counted: unless it has failed, the XREAD itself comes next.
+            (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
+            (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
             _ if run.job.is_transaction() => return,
             _ => replies,
@@ -178,26 +156,25 @@ impl Session {
 }
 
 impl Connection {
-    /// Counts a command that has just been handled, now or when its slot is done. `before` is the next ticket and the
-    /// length of the output from before it.
+    /// Counts a command whose handler has just run: at once if it has its reply, and otherwise when it gets one.
     #[inline]
     pub(super) fn count_handled(
         &mut self,
         spec: &'static CommandSpec,
         args: Args<'_>,
         mut operation: Option<Operation>,
-        before: (u64, usize),
+        before: BeforeHandler,
         host: &dyn Host,
     ) {
         let bucket = self.session.last_bucket();
-        let has_slot = self.slots.next_ticket() > before.0;
-        let reply = match self.slots.last() {
-            None => self.output.get(before.1..).unwrap_or_default(),
-            Some(slot) if has_slot => match &slot.state {
-                State::Done(reply) => &reply[..],
-                State::Waiting(_) | State::Running => {
+        let is_pending = self.pending.next_ticket() > before.next_ticket;
+        let reply = match self.pending.last() {
+            None => self.output.get(before.output_bytes..).unwrap_or_default(),
+            Some(entry) if is_pending => match &entry.state {
+                PendingState::Done(reply) => &reply[..],
+                PendingState::Waiting(_) | PendingState::Running => {
                     let key = if args.len() > 1 { args.bytes(1) } else { Bytes::new() };
-                    slot.begun = Some(Begun {
+                    entry.begun = Some(Begun {
                         spec,
                         bucket,
                         since_us: host.time_us(),
@@ -209,9 +186,9 @@ impl Connection {
                     return;
                 }
             },
-            // It runs together with the command before it, whose slot gets both replies.
-            Some(slot) => {
-                slot.begun.iter_mut().for_each(|begun| begun.joined += 1);
+            // The command was merged into the one before it, which gets both replies.
+            Some(entry) => {
+                entry.begun.iter_mut().for_each(|begun| begun.joined += 1);
                 operation = None;
                 &[]
             }

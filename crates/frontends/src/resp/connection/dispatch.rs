@@ -8,23 +8,25 @@ use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;
-use super::counting::operation_of;
+use super::counting::{BeforeHandler, operation_of};
+use crate::memcached::errors::write_error;
 use crate::requests::{Operation, Verdict};
-use crate::resp::access::{self, Needs};
-use crate::resp::args::Args;
-use crate::resp::call::Call;
+use crate::resp::access;
+use crate::resp::commands::call::Call;
+use crate::resp::commands::handlers::handler_of;
 use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
-use crate::resp::memcached::write_error;
-use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
-use crate::resp::refused::Refused;
 use crate::resp::session::Replying;
+use crate::resp::table::needs::Needs;
 use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
-use crate::resp::writer::Writer;
+use crate::resp::wire::args::Args;
+use crate::resp::wire::parser::{COMMAND_BYTES_MAX, TooLong};
+use crate::resp::wire::refused::Refused;
+use crate::resp::wire::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
-/// The steps that every command counts. The most GETs that one read brings are less than a turn.
+/// The steps that every command counts. The most GETs that one read of the socket brings still fit into one turn.
 const COMMAND_STEPS: usize = 32;
 /// The steps that each of its arguments counts.
 const WORD_STEPS: usize = 16;
@@ -93,17 +95,18 @@ impl Connection {
             && !(spec.has(ACROSS) && databases::names_database(args))
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
-            return self.gather(permit, bucket, spec, args, bytes, host);
+            return self.add_to_batch(permit, bucket, spec, args, bytes, host);
         }
-        self.seal();
+        self.close_batch();
         // A revocation finds a connection by its current key, so nothing of an earlier user may be left running.
         let may_change_user = || spec.needs == Needs::Nothing && !spec.has(AT_ONCE) && !access::is_open(host);
         let may_mute = || spec.name == "client" && args.is(1, "reply");
-        if !self.slots.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
+        if !self.pending.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
         }
-        // The confirmations of subscriptions are messages, and RESET ends CLIENT REPLY.
+        // CLIENT REPLY does not mute these commands: confirmations of subscriptions are messages, and RESET ends the
+        // muting.
         let is_heard = self.muted_from.is_some() && spec.has(SUBSCRIBED | IN_TURN);
         if is_heard {
             self.drop_muted();
@@ -115,21 +118,21 @@ impl Connection {
     }
 
     fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
-        let Some(handler) = spec.handler else {
+        let Some(handler) = handler_of(spec) else {
             let refused = self.session.needs_agreement(spec.name, host);
             self.count_rejected(args);
             return self.refuse(&refused);
         };
-        let is_front = self.slots.is_empty();
+        let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
-        let (length, ticket) = (out.len(), self.slots.next_ticket());
+        let (length, next_ticket) = (out.len(), self.pending.next_ticket());
         let protocol = self.session.protocol;
         let mut call = Call {
             spec,
             args,
             session: &mut self.session,
             host: &mut *host,
-            slots: &self.slots,
+            pending: &self.pending,
             reply: Writer { out, protocol },
         };
         let handled = handler(&mut call);
@@ -139,11 +142,12 @@ impl Connection {
         let operation = operation_of(spec, handled.as_ref().ok());
         match handled {
             Ok(plan) => {
-                // Subscriptions have changed, and the client must learn it.
+                // The memory budget does not refuse the reply to a change of subscriptions, because the client must
+                // learn of the change.
                 if !spec.has(NO_MULTI) {
                     self.reserve_reply(is_front, length, false);
                 }
-                self.place(plan, bytes, host);
+                self.carry_out(plan, bytes, host);
             }
             Err(refused) => {
                 let out = if is_front { &mut self.output } else { &mut self.scratch };
@@ -151,13 +155,17 @@ impl Connection {
                 self.answer(|writer| writer.error(&refused.0));
             }
         }
-        self.count_handled(spec, args, operation, (ticket, length), host);
+        let before = BeforeHandler {
+            next_ticket,
+            output_bytes: length,
+        };
+        self.count_handled(spec, args, operation, before, host);
     }
 
-    /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
-    /// dropped as it comes, and the connection goes on.
+    /// Refuses the command at the front of the input, which has a string too long for any bucket or is too long as a
+    /// whole. Its bytes are dropped as they arrive, and the connection stays open.
     pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &mut dyn Host) {
-        if self.turn_away_stranger(usize::MAX, host) {
+        if self.close_if_unauthenticated_beyond_limit(usize::MAX, host) {
             return;
         }
         let words = match too_long {
@@ -172,7 +180,7 @@ impl Connection {
         self.refuse_before_start(&Refused::of(words));
     }
 
-    /// An error before a command has begun. In a transaction, EXEC will be refused.
+    /// Refuses a command before it has begun. In a transaction, this makes EXEC fail.
     pub(super) fn refuse_before_start(&mut self, refused: &Refused) {
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();

@@ -11,23 +11,24 @@ use torc_redis::Reply;
 use torc_redis::memcached::{self, Answer, words_of};
 
 use super::Connection;
-use crate::resp::args::OwnedArgs;
+use crate::memcached::errors::write_error;
+use crate::memcached::framing::Frame;
 use crate::resp::host::Host;
-use crate::resp::memcached::{Frame, write_error};
-use crate::resp::refused::Refused;
-use crate::resp::session::Choice;
+use crate::resp::session::choice::BucketChoice;
 use crate::resp::statistics::Total;
+use crate::resp::wire::args::OwnedArgs;
+use crate::resp::wire::refused::Refused;
 
 /// The release whose protocol Torc follows. Clients read it as three numbers.
 const VERSION: &str = "1.6.21";
-/// What a command that is answered here counts towards a turn.
+/// The steps that a command counts towards a turn if the connection answers it itself.
 const LOCAL_STEPS: usize = 256;
 
 impl Connection {
-    /// The same connection for a client of memcached, on the bucket of this name.
+    /// Turns a new connection into one for a memcached client, on the bucket of this name.
     #[must_use]
     pub fn speaking_memcached(mut self, bucket: &str) -> Self {
-        self.session.keep_to(Choice::Named(bucket.to_owned()));
+        self.session.keep_to(BucketChoice::Named(bucket.to_owned()));
         self.framer = Some(Box::default());
         self
     }
@@ -40,10 +41,10 @@ impl Connection {
             match framer.next(input, data_bytes_max) {
                 Frame::Command(line, data) => self.run_memcached(&line, data, host),
                 Frame::Incomplete => {
-                    self.turn_away_stranger(input.len(), host);
+                    self.close_if_unauthenticated_beyond_limit(input.len(), host);
                     return;
                 }
-                Frame::TooLarge(_) if self.turn_away_stranger(usize::MAX, host) => {}
+                Frame::TooLarge(_) if self.close_if_unauthenticated_beyond_limit(usize::MAX, host) => {}
                 Frame::TooLarge(bytes) => self.refuse(&Refused::of(format!(
                     "the value has {bytes} bytes, which is above the bucket's value_bytes_max"
                 ))),
@@ -53,19 +54,19 @@ impl Connection {
     }
 
     fn run_memcached(&mut self, line: &Bytes, mut data: Bytes, host: &mut dyn Host) {
-        let (is_stranger, mut words) = (host.identity().rights == Rights::Stranger, words_of(line));
+        let (is_unauthenticated, mut words) = (host.identity().rights == Rights::Stranger, words_of(line));
         let mut say = |text: &str| {
             self.session.steps += LOCAL_STEPS;
             self.answer(|writer| writer.out.extend_from_slice(text.as_bytes()));
         };
         match (words.next().unwrap_or_default(), words.next(), words.next()) {
             (b"quit", ..) => {
-                self.seal();
+                self.close_batch();
                 self.is_closing = true;
                 return;
             }
-            (b"set", ..) if is_stranger => return self.authenticate_memcached(&data, host),
-            _ if is_stranger => {}
+            (b"set", ..) if is_unauthenticated => return self.authenticate_memcached(&data, host),
+            _ if is_unauthenticated => {}
             (b"version", ..) => return say(&format!("VERSION {VERSION}\r\n")),
             (b"mn", ..) => return say("MN\r\n"),
             (b"verbosity", Some(b"noreply"), None) | (b"verbosity", _, Some(b"noreply")) => return,
@@ -98,7 +99,7 @@ impl Connection {
             .ok_or(Refused::of("memcached is served once all nodes are upgraded"))
     }
 
-    /// The value of a stranger's `set` is `USER KEY`.
+    /// An unauthenticated client authenticates with a `set` whose value is `USER KEY`.
     fn authenticate_memcached(&mut self, data: &[u8], host: &mut dyn Host) {
         let space = data.iter().position(|byte| *byte == b' ');
         if !host.authenticate(space.map(|at| &data[..at]), &data[space.map_or(0, |at| at + 1)..]) {

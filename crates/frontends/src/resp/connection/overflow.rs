@@ -8,8 +8,8 @@ use bytes::{Buf, BytesMut};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
-use crate::resp::parser::Parsed;
-use crate::resp::writer::Writer;
+use crate::resp::wire::parser::Parsed;
+use crate::resp::wire::writer::Writer;
 
 /// Errors are written while the output has fewer bytes.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
@@ -27,12 +27,12 @@ impl Connection {
         self.unread_bytes_allowed = bytes;
     }
 
-    /// The bytes of output that do block them.
+    /// The unread bytes of output beyond that allowance. They count against the connection's limits.
     pub(super) fn unread_bytes(&self) -> usize {
         self.output.len().saturating_sub(self.unread_bytes_allowed)
     }
 
-    /// Runs no command that is still in the input, or comes later. `bytes_max` is what the connection could hold.
+    /// Refuses all commands that are still in the input or arrive later. `bytes_max` is the limit that the error names.
     pub fn refuse_rest(&mut self, bytes_max: usize) {
         let words = format!(
             "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that \
@@ -62,7 +62,7 @@ impl Connection {
     }
 
     fn has_nothing_under_way(&self) -> bool {
-        self.slots.is_empty() && self.backlog.is_empty() && self.gathered.is_none()
+        self.pending.is_empty() && self.backlog.is_empty() && self.batch.is_none()
     }
 
     /// True if [`Self::write_refusals`] would write some.

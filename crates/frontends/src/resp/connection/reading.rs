@@ -7,19 +7,27 @@ use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Catalog;
 
 use super::Connection;
-use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::Host;
-use crate::resp::inline;
-use crate::resp::parser::Parsed;
+use crate::resp::wire::args::{Args, OwnedArgs};
+use crate::resp::wire::inline;
+use crate::resp::wire::parser::Parsed;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;
 /// For fewer commands it does not pay to look ahead.
 const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
-/// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
+/// After a frame of this length, the rest of the input is copied to a new buffer. Otherwise it would keep the whole old
+/// one in memory.
 const LARGE_BYTES: usize = 256 << 10;
 /// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
 const BULK_SLACK_BYTES: usize = 1 << 20;
+
+/// The size of a whole command that the parser has found in the input.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CommandSize {
+    bytes: usize,
+    arguments: usize,
+}
 
 impl Connection {
     pub(super) fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
@@ -38,7 +46,7 @@ impl Connection {
                 let parsed = self.parser.next(&input[read..], bulk_bytes_max);
                 match parsed {
                     Parsed::Command { bytes, arguments } => {
-                        self.turn.push((bytes, arguments));
+                        self.turn.push(CommandSize { bytes, arguments });
                         read += bytes;
                         if self.turn.len() >= room {
                             break None;
@@ -49,7 +57,7 @@ impl Connection {
                         self.count_skipped(bytes, host);
                     }
                     Parsed::Incomplete if self.turn.is_empty() => {
-                        self.turn_away_stranger(input.len(), host);
+                        self.close_if_unauthenticated_beyond_limit(input.len(), host);
                         return;
                     }
                     end => break Some(end),
@@ -85,11 +93,13 @@ impl Connection {
     fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
         let spans = self.parser.lend();
         let turn = std::mem::take(&mut self.turn);
-        let commands = turn.iter().scan((0, 0), |(base, used), &(bytes, arguments)| {
-            let args = Args::new(frame, *base, &spans[*used..][..arguments]);
-            (*base, *used) = (*base + bytes, *used + arguments);
-            Some((args, bytes))
-        });
+        let commands = turn
+            .iter()
+            .scan((0, 0), |(base, used), &CommandSize { bytes, arguments }| {
+                let args = Args::new(frame, *base, &spans[*used..][..arguments]);
+                (*base, *used) = (*base + bytes, *used + arguments);
+                Some((args, bytes))
+            });
         if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
             self.look_ahead(commands.clone().map(|(args, _)| args), host);
         }
@@ -100,13 +110,14 @@ impl Connection {
                 self.dispatch(args, bytes, host);
             }
         }
-        let used = turn.iter().map(|(_, arguments)| arguments).sum();
+        let used = turn.iter().map(|command| command.arguments).sum();
         self.turn = turn;
         self.parser.give_back(spans, used);
         self.run_backlog(host);
     }
 
-    /// What is at the front of the input and no array of bulk strings.
+    /// Handles input that is not an array of bulk strings: an inline command, one that is too long, or a protocol
+    /// error.
     fn inline(&mut self, found: Option<Parsed>, input: &mut BytesMut, host: &mut dyn Host) {
         match found {
             Some(Parsed::Inline { arguments, .. }) if inline::is_http(&arguments) => {

@@ -4,11 +4,11 @@ use torc_core::access::Permit;
 
 use super::Connection;
 use crate::resp::answer::Answer;
-use crate::resp::args::Args;
-use crate::resp::call::Plan;
+use crate::resp::commands::call::CommandPlan;
 use crate::resp::host::Host;
 use crate::resp::table::{CommandSpec, READ, SCRIPT, WRITE};
-use crate::resp::writer::{Protocol, Writer};
+use crate::resp::wire::args::Args;
+use crate::resp::wire::writer::{Protocol, Writer};
 
 impl Connection {
     /// Routes a command, and notes its keys. A script counts as a read of the keys that it declares.
@@ -29,14 +29,14 @@ impl Connection {
         tracking.see(host.catalog());
         let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
-        let places = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
-        let places = places.flatten().unwrap_or_default();
-        tracking.note(bucket, places.iter().map(|place| args.at(*place)), is_read);
-        if is_read && !places.is_empty() {
+        let indexes = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
+        let indexes = indexes.flatten().unwrap_or_default();
+        tracking.note(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
+        if is_read && !indexes.is_empty() {
             self.follow_bucket(host);
         }
         self.route(permit, spec, args, bytes, host);
-        let ticket = self.slots.next_ticket() + u64::from(self.gathered.is_some());
+        let ticket = self.pending.next_ticket() + u64::from(self.batch.is_some());
         let Some(tracking) = self
             .session
             .tracking
@@ -60,9 +60,9 @@ impl Connection {
                 .as_mut()
                 .and_then(|tracking| tracking.follow(bucket))
         {
-            self.seal();
-            self.place(
-                Plan::Barrier(first, Answer::Following { bucket, says_ok: false }),
+            self.close_batch();
+            self.carry_out(
+                CommandPlan::Barrier(first, Answer::Following { bucket, says_ok: false }),
                 0,
                 host,
             );
@@ -78,11 +78,11 @@ impl Connection {
             .as_mut()
             .filter(|_| !self.backlog.is_in_transaction())
         {
-            tracking.on_answered(self.slots.ticket_of(0));
+            tracking.on_answered(self.pending.ticket_of(0));
         }
     }
 
-    /// In RESP2 only a subscriber can take them.
+    /// Writes the pending invalidations. In RESP2 only a connection with subscriptions can receive them.
     pub(super) fn write_invalidations(&mut self) {
         let (out, protocol) = (&mut self.output, self.session.protocol);
         let mut writer = Writer { out, protocol };

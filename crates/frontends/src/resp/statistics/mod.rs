@@ -1,7 +1,7 @@
 //! What a node counts of its Redis clients' commands, for INFO, SLOWLOG and LATENCY.
 //!
 //! A command's time runs from its arrival to its reply, so it includes the disk and the other nodes. Clocks are read
-//! once in a turn, so a command that is answered from memory counts as taking none. So does one that may block.
+//! once in a turn, so a command that is answered from memory counts as taking no time. So does a blocking command.
 
 mod slow_log;
 
@@ -12,19 +12,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use torc_redis::Reply;
 
-use crate::resp::shared::lock;
+use crate::resp::mutex::lock;
 use crate::resp::table::{COMMANDS, CommandSpec, READ};
-pub(crate) use slow_log::{SlowCommand, SlowLog};
+pub(crate) use slow_log::{SlowCommand, SlowLog, Spike};
 
 /// Bucket n of a histogram counts times of up to 2^n microseconds.
 const BUCKETS: usize = 26;
-/// Scripts can make up errors.
+/// The kinds of errors are bounded, because scripts can invent any number of them.
 const ERROR_KINDS_MAX: usize = 128;
 const ERROR_KIND_BYTES_MAX: usize = 32;
 
 #[derive(Debug)]
 pub struct Statistics {
-    /// By the command's number.
+    /// Indexed by the command's number in the command table.
     commands: Box<[Counts]>,
     errors: Mutex<BTreeMap<String, u64>>,
     totals: [AtomicU64; Total::MemcachedSets as usize + 1],
@@ -48,9 +48,16 @@ pub enum Total {
 pub(crate) struct Counts {
     pub histogram: [AtomicU64; BUCKETS],
     pub time_us: AtomicU64,
-    /// Refused before they began. These are not among the calls.
+    /// Commands that were refused before they began. They don't count as calls.
     pub rejected: AtomicU64,
     pub failed: AtomicU64,
+}
+
+/// One step of a cumulative histogram: this many calls took at most `bound_us`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HistogramStep {
+    pub bound_us: u64,
+    pub calls: u64,
 }
 
 impl Counts {
@@ -58,12 +65,15 @@ impl Counts {
         self.histogram.iter().map(|count| count.load(Relaxed)).sum()
     }
 
-    /// For each bucket with calls: its bound, and the calls up to that.
-    pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
+    /// The cumulative histogram, without the steps that add no calls.
+    pub(crate) fn cumulative(&self) -> Vec<HistogramStep> {
         let (counts, mut sum) = (self.histogram.iter().map(|count| count.load(Relaxed)), 0);
         let add = |(bucket, count): (usize, u64)| {
             sum += count;
-            (count > 0).then_some((1 << bucket, sum))
+            (count > 0).then_some(HistogramStep {
+                bound_us: 1 << bucket,
+                calls: sum,
+            })
         };
         counts.enumerate().filter_map(add).collect()
     }
@@ -92,7 +102,7 @@ impl Statistics {
         self.totals[total as usize].load(Relaxed)
     }
 
-    /// SLOWLOG begins with the commands that take this long.
+    /// Sets the time from which a command enters the slow log.
     pub fn set_slow_us(&self, time_us: i64) {
         self.slow_log.slow_us.store(time_us, Relaxed);
     }
@@ -136,20 +146,26 @@ impl Statistics {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ReplyKind<'a> {
     Error(&'a [u8]),
-    /// How many values it has found, and how many it has not.
-    Found(u64, u64),
+    /// How many values the command has found, and how many were absent.
+    Found {
+        hits: u64,
+        misses: u64,
+    },
 }
 
 impl<'a> ReplyKind<'a> {
-    const HIT: Self = Self::Found(1, 0);
-    const MISS: Self = Self::Found(0, 1);
+    const HIT: Self = Self::Found { hits: 1, misses: 0 };
+    const MISS: Self = Self::Found { hits: 0, misses: 1 };
 
     pub(crate) fn of_reply(spec: &CommandSpec, reply: &'a Reply) -> Self {
         match reply {
             Reply::Error(line) => Self::Error(line),
             Reply::Array(values) if spec.name == "mget" => {
                 let misses = values.iter().filter(|value| **value == Reply::Nil).count();
-                Self::Found((values.len() - misses) as u64, misses as u64)
+                Self::Found {
+                    hits: (values.len() - misses) as u64,
+                    misses: misses as u64,
+                }
             }
             Reply::Nil | Reply::NilArray | Reply::Integer(0 | -2) => Self::MISS,
             Reply::Array(items) | Reply::Set(items) if items.is_empty() => Self::MISS,
@@ -158,7 +174,7 @@ impl<'a> ReplyKind<'a> {
         }
     }
 
-    /// The same for a reply that is written already.
+    /// Classifies a reply that is already encoded.
     #[inline]
     pub(crate) fn of_bytes(spec: &CommandSpec, reply: &'a [u8]) -> Self {
         match reply {
@@ -180,15 +196,21 @@ impl<'a> ReplyKind<'a> {
                 .get(end + 2 + length.map_or(0, |length| length + 2)..)
                 .unwrap_or_default();
         }
-        Self::Found(hits, lines.saturating_sub(1 + hits))
+        Self::Found {
+            hits,
+            misses: lines.saturating_sub(1 + hits),
+        }
     }
 }
 
-/// A connection's last commands, while they are alike. Threads would slow one another if each command were added.
+/// A connection's latest run of identical commands with equal times, not yet added to the node's statistics. Adding
+/// each command at once would make the threads contend for the counters.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// The command's number, and the time that each took.
-    run: (u16, u64),
+    /// The command's number in the command table.
+    number: u16,
+    /// The time that each of the calls took.
+    time_us: u64,
     calls: u64,
     hits: u64,
     misses: u64,
@@ -197,16 +219,17 @@ pub(crate) struct Tally {
 impl Tally {
     #[inline]
     pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, kind: ReplyKind<'_>) {
-        if self.run != (spec.number, time_us) {
+        if self.number != spec.number || self.time_us != time_us {
             self.flush(statistics);
-            self.run = (spec.number, time_us);
+            self.number = spec.number;
+            self.time_us = time_us;
         }
         self.calls += 1;
         match kind {
-            ReplyKind::Found(hits, misses) if spec.has(READ) && spec.keys.0 > 0 => {
+            ReplyKind::Found { hits, misses } if spec.has(READ) && spec.keys.0 > 0 => {
                 (self.hits, self.misses) = (self.hits + hits, self.misses + misses)
             }
-            ReplyKind::Found(..) => {}
+            ReplyKind::Found { .. } => {}
             ReplyKind::Error(line) => {
                 statistics.of(spec).failed.fetch_add(1, Relaxed);
                 statistics.note_error(line);
@@ -216,7 +239,8 @@ impl Tally {
 
     pub(crate) fn flush(&mut self, statistics: &Statistics) {
         let Self {
-            run: (number, time_us),
+            number,
+            time_us,
             calls,
             hits,
             misses,

@@ -5,9 +5,9 @@ use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard};
 
-use crate::resp::shared::lock;
+use crate::resp::mutex::lock;
 
-/// As in Redis.
+/// The limits on the words of a slow command and on the history of spikes, as in Redis.
 const WORDS_MAX: usize = 32;
 const WORD_BYTES_MAX: usize = 128;
 const SPIKES_MAX: usize = 160;
@@ -28,9 +28,17 @@ pub(crate) struct Kept {
     /// The newest first, each with its id.
     pub commands: VecDeque<(u64, SlowCommand)>,
     next_id: u64,
-    /// Seconds since 1970 and milliseconds, the oldest first.
-    pub spikes: VecDeque<(u64, u64)>,
+    /// The oldest first.
+    pub spikes: VecDeque<Spike>,
     pub spike_ms_max: u64,
+}
+
+/// The time of the slowest command in one second.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Spike {
+    /// Seconds since 1970.
+    pub at_seconds: u64,
+    pub time_ms: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -38,7 +46,7 @@ pub(crate) struct SlowCommand {
     pub at_seconds: u64,
     pub time_us: u64,
     pub words: Vec<Vec<u8>>,
-    /// Who may not read it is shown only the command's name.
+    /// The command's bucket. A client that may not read it is shown only the command's name.
     pub bucket: String,
     pub address: String,
     pub client_name: String,
@@ -71,7 +79,7 @@ impl Default for SlowLog {
 }
 
 impl SlowLog {
-    /// Up to 4 KB each.
+    /// The greatest `slowlog-max-len`. Each entry takes up to 4 KB.
     pub(crate) const LENGTH_MAX: i64 = 4_096;
 
     pub(crate) fn kept(&self) -> MutexGuard<'_, Kept> {
@@ -96,9 +104,12 @@ impl SlowLog {
         if self.is_spike(command.time_us) {
             let before = kept
                 .spikes
-                .pop_back_if(|last| last.0 == second)
-                .map_or(0, |last| last.1);
-            kept.spikes.push_back((second, ms.max(before)));
+                .pop_back_if(|last| last.at_seconds == second)
+                .map_or(0, |last| last.time_ms);
+            kept.spikes.push_back(Spike {
+                at_seconds: second,
+                time_ms: ms.max(before),
+            });
             kept.spikes.drain(..kept.spikes.len().saturating_sub(SPIKES_MAX));
             kept.spike_ms_max = kept.spike_ms_max.max(ms);
         }

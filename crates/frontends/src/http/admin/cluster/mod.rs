@@ -1,0 +1,57 @@
+//! The cluster administration API: operators' requests and replies about buckets, members, plans and progress.
+
+mod buckets;
+mod changes;
+mod groups;
+mod refusals;
+mod view;
+
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::{ChangeRequest, Cluster};
+use torc_core::model::bucket::Databases;
+
+use crate::http::api::RescueRequest;
+
+pub use buckets::BucketChange;
+pub(crate) use buckets::parse_databases;
+pub(crate) use changes::{parse_change_request, parse_rescue};
+pub use refusals::{MACHINES_UNKNOWN, machine_may_stop, may_stop};
+
+/// A request that takes planning, or a decision of the cluster group.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Order {
+    /// Create or change a bucket: `BucketView`.
+    PutBucket(Box<BucketChange>),
+    /// Drop a bucket.
+    DropBucket(BucketId),
+    /// Give Redis databases other buckets.
+    SetDatabases(Databases),
+    /// Give two Redis databases each other's buckets. Only the Redis port asks for this.
+    SwapDatabases(u8, u8),
+    /// Set the keyspace notifications. Only the Redis port asks for this.
+    SetEvents(u16),
+    /// Show what a change request would move: `PlanView`.
+    Plan(ChangeRequest),
+    /// Make a change request, unless something was decided after this epoch: `PlanView`.
+    Change(ChangeRequest, Option<u64>),
+    /// Call the change off.
+    Abort,
+    /// Show what a rescue would remove: `RescueView`.
+    PlanRescue,
+    /// Rescue the cluster group and these buckets, if that removes exactly these members: `RescueView`.
+    Rescue(RescueRequest),
+}
+
+/// A member's name, also of one that was removed and is still listed.
+fn name_of(cluster: &Cluster, node: NodeId) -> String {
+    let member = cluster.member(node);
+    member.map_or_else(|| node.to_string(), |member| member.name.to_string())
+}
+
+fn names_of(cluster: &Cluster, nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(|node| name_of(cluster, *node)).collect()
+}
+
+fn partitions(count: usize) -> String {
+    format!("{count} partition{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,93 @@
+//! A command's scope: its connection's bucket and quorums when it arrived. Its later parts use the same, whatever the
+//! connection has changed meanwhile.
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::causality::Value;
+use torc_core::model::command::{
+    Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey, ViewKey,
+};
+use torc_core::model::keyspace::{Update, Want};
+
+#[derive(Clone, Copy, Debug)]
+pub struct Scope {
+    /// The connection's bucket.
+    pub bucket: BucketId,
+    /// True if that bucket keeps siblings.
+    pub keeps_siblings: bool,
+    /// The connection's quorums.
+    pub options: Options,
+    /// The command's name.
+    pub command: &'static str,
+    /// When the command arrived.
+    pub since: Wall,
+}
+
+impl Scope {
+    /// A key of the bucket.
+    pub fn target(&self, key: Bytes) -> Target {
+        target(self.bucket, key)
+    }
+
+    /// Reads a key's record.
+    pub fn get(&self, key: Bytes) -> Command {
+        Command::Get(Get {
+            target: self.target(key),
+            options: self.options,
+        })
+    }
+
+    /// Writes a string, replacing whatever the key held.
+    pub fn set(&self, key: Bytes, data: Bytes, ttl: Ttl) -> Command {
+        let context = if self.keeps_siblings {
+            PutContext::ReadFirst
+        } else {
+            PutContext::Blind
+        };
+        Command::Put(Put {
+            target: self.target(key),
+            action: PutAction::Value(Value::plain(data), ttl),
+            context,
+            request: None,
+            options: self.options,
+        })
+    }
+
+    /// A read-modify-write.
+    pub fn update(&self, key: Bytes, update: Update) -> Command {
+        Command::Update(UpdateKey {
+            target: self.target(key),
+            update,
+            options: self.options,
+        })
+    }
+
+    /// Reads the wanted part of a Redis key.
+    pub fn view(&self, key: Bytes, want: Want) -> Command {
+        Command::View(ViewKey {
+            target: self.target(key),
+            want,
+            options: self.options,
+        })
+    }
+
+    /// At most `count` keys of the bucket.
+    pub fn keys(&self, start: KeysStart, count: u32) -> Command {
+        Command::Keys(Keys {
+            bucket: self.bucket,
+            start,
+            want: KeysWant::Keys(count),
+            options: self.options,
+        })
+    }
+}
+
+/// A key of a bucket, without a sort key.
+pub(crate) fn target(bucket: BucketId, key: Bytes) -> Target {
+    Target {
+        bucket,
+        key,
+        sort: Bytes::new(),
+    }
+}

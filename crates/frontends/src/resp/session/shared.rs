@@ -1,0 +1,32 @@
+//! What the Redis connections of a node share, on all its threads.
+
+use std::sync::Arc;
+
+use crate::requests::RequestCounts;
+use crate::resp::mailbox::Mailboxes;
+use crate::resp::pubsub::channels::Channels;
+use crate::resp::statistics::Statistics;
+use crate::resp::tracking::Tracker;
+
+#[derive(Debug)]
+pub struct Shared {
+    pub channels: Arc<Channels>,
+    pub mailboxes: Mailboxes,
+    pub statistics: Statistics,
+    /// The node's request counts, which the other protocols add to as well.
+    pub requests: RequestCounts,
+    pub tracker: Arc<Tracker>,
+}
+
+impl Shared {
+    #[must_use]
+    pub fn new(channels: Arc<Channels>) -> Self {
+        Self {
+            channels,
+            mailboxes: Mailboxes::default(),
+            statistics: Statistics::default(),
+            requests: RequestCounts::default(),
+            tracker: Arc::default(),
+        }
+    }
+}

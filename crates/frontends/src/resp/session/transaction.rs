@@ -1,0 +1,58 @@
+//! The commands that a connection has queued between MULTI and EXEC.
+
+use std::collections::LinkedList;
+use std::sync::Arc;
+
+use torc_core::model::bucket::Catalog;
+
+use crate::resp::session::choice::BucketChoice;
+use crate::resp::wire::args::OwnedArgs;
+
+/// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
+
+/// What MULTI has queued.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    /// The queued commands. There may be a million, and a vector that grows would move them all in one turn.
+    pub commands: LinkedList<OwnedArgs>,
+    /// The memory of the queued commands, including overhead.
+    pub bytes: usize,
+    /// The bytes of their arguments.
+    pub words_bytes: usize,
+    /// True if a command was refused, so that EXEC will be too.
+    pub is_refused: bool,
+    /// `None` at an unsecured node.
+    pub checked: Option<Box<Checked>>,
+}
+
+/// The state against which the grants of a transaction's commands were checked.
+#[derive(Debug)]
+pub(crate) struct Checked {
+    /// The catalog at the time of MULTI.
+    pub catalog: Arc<Catalog>,
+    /// The bucket that the last queued SELECT or TORC.USE will choose.
+    pub choice: Option<BucketChoice>,
+}
+
+impl Transaction {
+    /// The bucket in which the next queued command will run, if that is not the connection's.
+    pub(crate) fn choice(&self) -> Option<&BucketChoice> {
+        self.checked.as_ref()?.choice.as_ref()
+    }
+
+    /// Takes the first command.
+    pub(crate) fn pop(&mut self) -> Option<OwnedArgs> {
+        let command = self.commands.pop_front()?;
+        self.bytes -= command.weight();
+        Some(command)
+    }
+
+    /// Drops the queued commands, and makes EXEC fail.
+    pub(crate) fn give_up(&mut self) {
+        *self = Self {
+            is_refused: true,
+            ..Self::default()
+        };
+    }
+}
