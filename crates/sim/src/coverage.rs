@@ -12,7 +12,7 @@ use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_txn::groups::GROUP_LANGUAGE;
 
-use crate::consistent::{split, split_tables};
+use crate::setup::kinds::RunKind;
 
 /// The first bytes of two requests between groups.
 const LOCK: u8 = 0;
@@ -122,19 +122,19 @@ pub enum Event {
 }
 
 impl Situation {
-    /// Those that a long sweep from this seed on must meet.
+    /// The situations that a long sweep of this kind of run must meet.
     #[must_use]
-    pub fn due_from(seed: u64) -> Vec<Self> {
-        match seed {
-            split_tables::RESCUE_SEEDS_FROM.. => vec![
+    pub fn due_in(kind: RunKind) -> Vec<Self> {
+        match kind {
+            RunKind::SplitTablesRescue => vec![
                 Self::SplitMeets(Event::Rescue),
                 Self::RescueLoses(Loss::Nothing),
                 Self::RescueLoses(Loss::LatestWrites),
                 Self::RescueLoses(Loss::Records),
                 Self::RescueLosesSchema,
             ],
-            split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
-            split::FLUSH_SEEDS_FROM.. => vec![
+            RunKind::SplitTables => vec![Self::SplitMeets(Event::DroppedTable)],
+            RunKind::Flushes => vec![
                 Self::SplitMeets(Event::Flush),
                 Self::SplitMeets(Event::StaleRead),
                 Self::SplitMeets(Event::Tracking),
@@ -143,7 +143,7 @@ impl Situation {
                 Self::Restore,
                 Self::RestoreAfterFlush,
             ],
-            split::RESCUE_SEEDS_FROM.. => vec![
+            RunKind::SplitRescue => vec![
                 Self::SplitMeets(Event::Rescue),
                 Self::RescueLoses(Loss::Nothing),
                 Self::RescueLoses(Loss::LatestWrites),
@@ -151,8 +151,7 @@ impl Situation {
                 Self::RescueUsesKeptCopy,
                 Self::RescueForgetsGroup,
             ],
-            split::PIPELINE_SEEDS_FROM.. => Vec::new(),
-            split::SEEDS_FROM.. => Self::of_split_buckets(),
+            RunKind::Split => Self::of_split_buckets(),
             _ => Vec::new(),
         }
     }

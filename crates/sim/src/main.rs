@@ -1,4 +1,4 @@
-//! The simulator's program: `sweep`, `repro`, `mutants`, `hash` and `rate`. `cargo xtask` builds and calls it.
+//! The simulator's program: it searches and replays seeds, and measures the core. `cargo xtask` builds and calls it.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -6,20 +6,19 @@ use std::time::Instant;
 
 use torc_sim::coverage::Situation;
 use torc_sim::run::run;
+use torc_sim::setup::kinds::{KINDS, RunKind};
 use torc_sim::sweep::sweep;
-use torc_sim::{access, consistent};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds \
-    N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim kinds | sweep --seeds N [--from S] | sweep --kind NAME [--seeds N] | repro SEED \
+    [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | \
+    gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 /// A sweep of so many seeds prints its coverage, and fails if that has a gap.
 const COVERAGE_SEEDS_MIN: u64 = 2_000;
-/// A sweep that names no range runs one seed about each special subject for so many others.
-const SEEDS_PER_SPECIAL_SEED: u64 = 5;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -29,12 +28,14 @@ fn main() -> ExitCode {
     if runs_seeds && std::env::var_os("TORC_SIM_PANICS").is_none() {
         std::panic::set_hook(Box::new(|_| {}));
     }
-    let number = |name: &str| options.iter().find(|option| option.0 == name).map(|option| option.1);
+    let number = |name: &str| options.get(name)?.parse::<u64>().ok();
     let seed = words.get(1).and_then(|word| word.parse().ok());
     match (words.first().copied(), seed, number("--seeds")) {
+        (Some("kinds"), ..) => kinds_command(),
+        (Some("sweep"), ..) if options.contains_key("--kind") => kind_sweep_command(&options),
         (Some("sweep"), _, Some(seeds)) => match number("--from") {
             Some(first) => sweep_command(first, seeds),
-            None => ordinary_sweep_command(seeds),
+            None => plain_sweep_command(seeds),
         },
         (Some("repro"), Some(seed), _) => repro_command(seed, number("--steps").unwrap_or(60) as usize),
         #[cfg(feature = "mutants")]
@@ -49,21 +50,18 @@ fn main() -> ExitCode {
         (Some("groups"), ..) => groups_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),
-        _ => {
-            eprintln!("{USAGE}");
-            ExitCode::from(2)
-        }
+        _ => usage_error(USAGE),
     }
 }
 
-/// Splits the arguments into positional ones, and options with their numbers.
-fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
-    let (mut words, mut options) = (Vec::new(), Vec::new());
+/// Splits the arguments into positional ones, and options with their values. Of a repeated option the first counts.
+fn split(arguments: &[String]) -> (Vec<&str>, BTreeMap<&str, &str>) {
+    let (mut words, mut options) = (Vec::new(), BTreeMap::new());
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         if argument.starts_with("--") {
-            let value = arguments.next().and_then(|value| value.parse().ok());
-            options.extend(value.map(|value| (argument.as_str(), value)));
+            let value = arguments.next().map_or("", String::as_str);
+            options.entry(argument.as_str()).or_insert(value);
         } else {
             words.push(argument.as_str());
         }
@@ -71,36 +69,57 @@ fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
     (words, options)
 }
 
-fn ordinary_sweep_command(seeds: u64) -> ExitCode {
-    let mut code = sweep_command(0, seeds);
-    if code == ExitCode::SUCCESS {
-        println!("with upgraded members:");
-        code = sweep_command(torc_sim::setup::UPGRADED_SEEDS.start, seeds.div_ceil(2));
+fn usage_error(message: &str) -> ExitCode {
+    eprintln!("{message}");
+    ExitCode::from(2)
+}
+
+/// Prints one line for each kind of run: name, first seed, seeds of a long search and description, between tabs.
+fn kinds_command() -> ExitCode {
+    for row in KINDS {
+        println!(
+            "{}\t{}\t{}\t{}",
+            row.name, row.seeds.start, row.search_seeds, row.description
+        );
     }
-    for (subject, first) in [
-        ("upgrades", torc_sim::setup::UPGRADING_SEEDS.start),
-        ("access", access::SEEDS_FROM),
-        ("tables", consistent::tables::SEEDS_FROM),
-        ("split buckets", consistent::split::SEEDS_FROM),
-        ("pipelines", consistent::split::PIPELINE_SEEDS_FROM),
-        ("rescues of split buckets", consistent::split::RESCUE_SEEDS_FROM),
-        ("flushes of split buckets", consistent::split::FLUSH_SEEDS_FROM),
-        ("split tables", consistent::split_tables::SEEDS_FROM),
-        ("rescues of split tables", consistent::split_tables::RESCUE_SEEDS_FROM),
-    ] {
-        if code == ExitCode::SUCCESS {
-            println!("about {subject}:");
-            code = sweep_command(first, seeds.div_ceil(SEEDS_PER_SPECIAL_SEED));
+    ExitCode::SUCCESS
+}
+
+/// Sweeps the first seeds of one kind: as many as a long search does, unless `--seeds` is given.
+fn kind_sweep_command(options: &BTreeMap<&str, &str>) -> ExitCode {
+    let name = options["--kind"];
+    let Some(kind) = RunKind::named(name) else {
+        let names = Vec::from_iter(KINDS.iter().map(|row| row.name)).join(", ");
+        return usage_error(&format!("no kind of run is named '{name}'; the kinds are: {names}"));
+    };
+    if options.contains_key("--from") {
+        return usage_error("--kind and --from both choose the first seed: give only one of them");
+    }
+    match options.get("--seeds").map(|seeds| seeds.parse::<u64>()) {
+        None => sweep_command(kind.seed(0), kind.row().search_seeds),
+        Some(Ok(seeds)) => sweep_command(kind.seed(0), seeds),
+        Some(Err(_)) => usage_error(USAGE),
+    }
+}
+
+/// Sweeps each kind that has a share in a plain sweep, and stops at the first that fails.
+fn plain_sweep_command(seeds: u64) -> ExitCode {
+    for row in KINDS.iter().filter(|row| row.plain_sweep_percent > 0) {
+        println!("{}:", row.name);
+        let share = seeds.saturating_mul(row.plain_sweep_percent).div_ceil(100);
+        let code = sweep_command(row.seeds.start, share);
+        if code != ExitCode::SUCCESS {
+            return code;
         }
     }
-    code
+    ExitCode::SUCCESS
 }
 
 fn sweep_command(first: u64, seeds: u64) -> ExitCode {
     let started = Instant::now();
     let (mut done, mut steps) = (0_u64, 0_u64);
     let mut failed = Vec::new();
-    let due = Situation::due_from(first)
+    let due = Situation::due_in(RunKind::of(first))
         .into_iter()
         .filter(|_| seeds >= COVERAGE_SEEDS_MIN);
     let mut met = BTreeMap::from_iter(due.map(|situation| (situation, 0_usize)));

@@ -14,10 +14,9 @@ use torc_txn::mutants as commands;
 use crate::checkers::Violation;
 use crate::gossip::rules;
 use crate::run::run;
-use crate::setup::changes::{CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM};
-use crate::setup::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
+use crate::scenarios;
+use crate::setup::kinds::RunKind;
 use crate::workloads::claims;
-use crate::{access, consistent, scenarios};
 
 /// A planted bug, by where it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,7 +75,7 @@ impl Bug {
         match self {
             // Both must find the bug, and both must be clean without it.
             Self::Available(mutant @ Mutant::StaleForEver) => {
-                let of_run = run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation;
+                let of_run = run(RunKind::Flushes.seed(seed), 0).violation;
                 match judge(mutant, seed) {
                     None if is_planted => None,
                     of_scenario => of_run.or(of_scenario.filter(|_| !is_planted)),
@@ -100,12 +99,10 @@ impl Bug {
                 judge(mutant, seed)
             }
             Self::Consistent(Mutant::PartsUnawaited | Mutant::OrderIgnored)
-            | Self::Command(commands::Mutant::BarrierPassed) => {
-                run(consistent::split::PIPELINE_SEEDS_FROM + seed, 0).violation
-            }
+            | Self::Command(commands::Mutant::BarrierPassed) => run(RunKind::Pipelines.seed(seed), 0).violation,
             // Only in those runs do the members have these features.
             Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
-                run(consistent::split::SEEDS_FROM + seed, 0).violation
+                run(RunKind::Split.seed(seed), 0).violation
             }
             Self::Consistent(mutant @ Mutant::FoundedChildReplaced) => judge(mutant, seed),
             Self::Command(
@@ -114,15 +111,15 @@ impl Bug {
                 | commands::Mutant::FlushUntracked
                 | commands::Mutant::RestoreKeepsSalt
                 | commands::Mutant::RestoreCountsFlushed,
-            ) => run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation,
+            ) => run(RunKind::Flushes.seed(seed), 0).violation,
             Self::Table(mutant) if tables::Mutant::OF_RESCUES.contains(&mutant) => {
-                run(consistent::split_tables::RESCUE_SEEDS_FROM + seed, 0).violation
+                run(RunKind::SplitTablesRescue.seed(seed), 0).violation
             }
             Self::Command(commands::Mutant::SharedUnreconciled) => {
-                run(consistent::split_tables::RESCUE_SEEDS_FROM + seed, 0).violation
+                run(RunKind::SplitTablesRescue.seed(seed), 0).violation
             }
             Self::Consistent(mutant) => {
-                let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
+                let of_run = run(RunKind::Consistent.seed(seed), 0).violation;
                 // Both must find the bug, and both must be clean without it.
                 match scenarios::catching(mutant) {
                     Some(scenario) if is_planted => of_run.and_then(|_| scenarios::play(scenario, seed).err()),
@@ -131,22 +128,20 @@ impl Bug {
                 }
             }
             Self::Table(mutant) if tables::Mutant::OF_SPLIT_POOL.contains(&mutant) => {
-                run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
+                run(RunKind::SplitTables.seed(seed), 0).violation
             }
-            Self::Command(commands::Mutant::NoRevisionWithoutKeys) => {
-                run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
-            }
+            Self::Command(commands::Mutant::NoRevisionWithoutKeys) => run(RunKind::SplitTables.seed(seed), 0).violation,
             Self::Command(commands::Mutant::RescueDropsSlots | commands::Mutant::CopyDroppedEarly) => {
-                run(consistent::split::RESCUE_SEEDS_FROM + seed, 0).violation
+                run(RunKind::SplitRescue.seed(seed), 0).violation
             }
-            Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
+            Self::Table(_) => run(RunKind::Tables.seed(seed), 0).violation,
             Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {
-                run(consistent::split::SEEDS_FROM + seed, 0).violation
+                run(RunKind::Split.seed(seed), 0).violation
             }
             Self::Command(mutant) if commands::Mutant::OF_TRIMS.contains(&mutant) => {
                 scenarios::play(scenarios::OF_TRIMS, seed).err()
             }
-            Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
+            Self::Command(_) => run(RunKind::Consistent.seed(seed), 0).violation,
         }
     }
 }
@@ -239,8 +234,8 @@ fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
-        Mutant::ServesWhileChanging => run(QUEUED_SEEDS.start + seed, 0).violation,
-        Mutant::GcEarly => run(OVERTAKEN_SEEDS.start + seed, 0).violation,
+        Mutant::ServesWhileChanging => run(RunKind::QueuedWrites.seed(seed), 0).violation,
+        Mutant::GcEarly => run(RunKind::OvertakenWrites.seed(seed), 0).violation,
         Mutant::StalePlanTaken
         | Mutant::EpochOfNode
         | Mutant::CheckedOnce
@@ -248,18 +243,18 @@ fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::AloneWhileMoving
         | Mutant::OldSideAlone
         | Mutant::UnionCounts
-        | Mutant::ComparedEarly => run(CALM_SEEDS_FROM + seed, 0).violation,
+        | Mutant::ComparedEarly => run(RunKind::RingOnly.seed(seed), 0).violation,
         Mutant::CopyKept
         | Mutant::HintsStray
         | Mutant::TwoAtOnce
         | Mutant::EmptyNeverArrives
         | Mutant::ShrinkUnread
-        | Mutant::LostLeaderNamed => run(MOVING_SEEDS_FROM + seed, 0).violation,
-        Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(GC_SEEDS.start + seed, 0).violation,
+        | Mutant::LostLeaderNamed => run(RunKind::Moves.seed(seed), 0).violation,
+        Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(RunKind::MovesWithGc.seed(seed), 0).violation,
         Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
-            run(access::SEEDS_FROM + seed, 0).violation
+            run(RunKind::Access.seed(seed), 0).violation
         }
-        Mutant::SecretsOnAnyLink => run(access::LATE_RETURN_SEEDS_FROM + seed, 0).violation,
+        Mutant::SecretsOnAnyLink => run(RunKind::AccessWithDowngrades.seed(seed), 0).violation,
         _ => run(seed, 0).violation,
     }
 }

@@ -25,11 +25,6 @@ use crate::run::Report;
 use crate::world::faults::Faults;
 use crate::world::{Alarm, Event, Happening, World};
 
-/// All seeds from this one up to those about tables are about access.
-pub const SEEDS_FROM: u64 = 4_000_000_000;
-/// From this one on, nodes go back to plain links even while the cluster is being secured.
-pub const LATE_RETURN_SEEDS_FROM: u64 = 4_500_000_000;
-
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.
 const TEND_US: u64 = 250_000;

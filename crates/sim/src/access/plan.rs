@@ -3,8 +3,8 @@
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 
-use crate::access::LATE_RETURN_SEEDS_FROM;
 use crate::rng::Rng;
+use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, Setup};
 
 const STREAM: u64 = 90;
@@ -25,7 +25,7 @@ impl Setup {
         let mut rng = Rng::new(self.seed, STREAM);
         self.access = Some(AccessPlan {
             gap_us_max: rng.pick(&[100_000, 300_000, 600_000]),
-            returns_late: self.seed >= LATE_RETURN_SEEDS_FROM,
+            returns_late: self.kind == RunKind::AccessWithDowngrades,
         });
         (self.nodes, self.dcs, self.partitions) = (rng.pick(&[3, 4, 4, 5, 6]), 1, 1);
         let bucket = |(id, name)| Bucket::available(BucketId(id), name, Conflict::Siblings);

@@ -202,7 +202,7 @@ impl Members {
 
     pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
         let held = world.hosts[host].disk.applied().iter();
-        let held = held.filter(|(key, _)| key.bucket() == self.bucket || !world.setup.is_split());
+        let held = held.filter(|(key, _)| key.bucket() == self.bucket || !world.setup.kind.is_split());
         let sum = held
             .clone()
             .fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));

@@ -38,14 +38,12 @@ use crate::consistent::shortage::Shortages;
 use crate::consistent::workload::Workload;
 use crate::rng::Rng;
 use crate::run::Report;
+use crate::setup::kinds::RunKind;
 use crate::workloads::operator::Operator;
 use crate::world::faults::Faults;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, World};
-
-/// All seeds from this one up to those about access simulate a consistent bucket.
-pub const SEEDS_FROM: u64 = 3_000_000_000;
 
 const BUCKET: BucketId = BucketId(1);
 const STREAM: u64 = 42;
@@ -79,24 +77,19 @@ struct Run<W> {
 }
 
 pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
-    if world.setup.has_tables() && world.setup.has_rescue() {
-        run_with(plan, world, tells_trace, |run| {
-            run.play_rescue(Run::judge_rescued_tables)
-        })
-    } else if world.setup.has_tables() && world.setup.is_split() {
-        run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play)
-    } else if world.setup.has_tables() {
-        run_with::<tables::Clients>(plan, world, tells_trace, Run::play)
-    } else if world.setup.has_rescue() {
-        run_with(plan, world, tells_trace, |run| {
+    match world.setup.kind {
+        RunKind::Consistent => run_with::<clients::Clients>(plan, world, tells_trace, Run::play),
+        RunKind::Tables => run_with::<tables::Clients>(plan, world, tells_trace, Run::play),
+        RunKind::Split | RunKind::Flushes => run_with::<split::Clients>(plan, world, tells_trace, Run::play),
+        RunKind::Pipelines => run_with::<split::Pipelines>(plan, world, tells_trace, Run::play),
+        RunKind::SplitRescue => run_with(plan, world, tells_trace, |run| {
             run.play_rescue(Run::judge_rescued_lists)
-        })
-    } else if (split::PIPELINE_SEEDS_FROM..split::RESCUE_SEEDS_FROM).contains(&world.setup.seed) {
-        run_with::<split::Pipelines>(plan, world, tells_trace, Run::play)
-    } else if world.setup.is_split() {
-        run_with::<split::Clients>(plan, world, tells_trace, Run::play)
-    } else {
-        run_with::<clients::Clients>(plan, world, tells_trace, Run::play)
+        }),
+        RunKind::SplitTables => run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play),
+        RunKind::SplitTablesRescue => run_with(plan, world, tells_trace, |run| {
+            run.play_rescue(Run::judge_rescued_tables)
+        }),
+        kind => unreachable!("a run of the kind {kind:?} has no consistent bucket"),
     }
 }
 
@@ -289,7 +282,7 @@ impl<W: Workload> Run<W> {
             for members in [&mut self.members].into_iter().chain(self.siblings.values_mut()) {
                 // A node that has restarted may know an older map.
                 let view = views.remove(&members.group());
-                if view.is_some() || !self.world.setup.is_split() {
+                if view.is_some() || !self.world.setup.kind.is_split() {
                     let change = members.check(host, view, &mut self.world)?;
                     changes.extend(change.map(|change| (members.group(), change)));
                 }
@@ -346,7 +339,7 @@ impl<W: Workload> Run<W> {
                 .logs
                 .get(&members.group())
                 .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
-            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == members.group() || !world.setup.is_split();
+            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == members.group() || !world.setup.kind.is_split();
             match view(host, members.group(), world).and_then(|view| view.copy) {
                 Some(copy) if is_voter && copy.stored == copy.last => {
                     members.check_records(host, copy.stored, world)?

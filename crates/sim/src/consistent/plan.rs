@@ -5,10 +5,11 @@ use torc_core::base::limits::GROUP_BYTES_MAX;
 use torc_core::consistent::Budget;
 use torc_core::model::bucket::{Bucket, POOL_ID};
 
+use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
-use crate::consistent::{BUCKET, split, split_tables, tables};
 use crate::rng::Rng;
 use crate::setup::changes::{Action, RingPlan};
+use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, Setup, draw_network};
 
 const STREAM: u64 = 40;
@@ -100,13 +101,13 @@ impl Setup {
             flushes: 0,
             has_absences: false,
         });
-        if self.is_split() {
+        if self.kind.is_split() {
             self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
         }
-        if self.is_about_flushes() {
+        if self.kind == RunKind::Flushes {
             self.prepare_flushes(&mut Rng::new(self.seed, FLUSH_STREAM));
         }
-        if self.has_rescue() {
+        if self.kind.has_rescue() {
             self.prepare_rescue(rng);
         } else if has_losses && rng.percent(10) {
             self.lose_disk_after_disk(rng);
@@ -124,7 +125,7 @@ impl Setup {
         self.load.keys = rng.pick(&[2, 4, 8]);
         self.load.think_us_max = rng.pick(&[100_000, 500_000, 2_000_000]);
         plan.group_cuts = rng.pick(&[0, 0, 10, 40]) * u64::from(!self.faults.is_empty());
-        if self.seed >= split_tables::SEEDS_FROM {
+        if self.kind.has_tables() {
             // The pool begins whole.
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
         }
@@ -132,7 +133,7 @@ impl Setup {
             return self.offer_what_can_be_served();
         }
         plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
-        if self.seed < split::RESCUE_SEEDS_FROM && rng.percent(4) {
+        if matches!(self.kind, RunKind::Split | RunKind::Pipelines) && rng.percent(4) {
             (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 4);
             plan.first_call_us += plan.idle_us;
             self.hostile_us += plan.idle_us;
@@ -191,35 +192,10 @@ impl Setup {
         (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), idle_us + 24_000_000);
     }
 
-    /// True if clients call the pool. It begins with the replicas of the bucket that the setup names.
-    #[must_use]
-    pub(crate) fn has_tables(&self) -> bool {
-        (tables::SEEDS_FROM..split::SEEDS_FROM).contains(&self.seed) || self.seed >= split_tables::SEEDS_FROM
-    }
-
-    /// True if the bucket may have several groups.
-    #[must_use]
-    pub(crate) fn is_split(&self) -> bool {
-        self.seed >= split::SEEDS_FROM
-    }
-
-    /// True if a split bucket loses the majority of some groups.
-    #[must_use]
-    pub(crate) fn has_rescue(&self) -> bool {
-        (split::RESCUE_SEEDS_FROM..split::FLUSH_SEEDS_FROM).contains(&self.seed)
-            || self.seed >= split_tables::RESCUE_SEEDS_FROM
-    }
-
-    /// True if a split bucket is flushed, read stale, tracked and restored.
-    #[must_use]
-    pub(crate) fn is_about_flushes(&self) -> bool {
-        (split::FLUSH_SEEDS_FROM..split_tables::SEEDS_FROM).contains(&self.seed)
-    }
-
     /// The consistent bucket that clients call.
     #[must_use]
     pub(crate) fn called_bucket(&self) -> BucketId {
-        if self.has_tables() { POOL_ID } else { BUCKET }
+        if self.kind.has_tables() { POOL_ID } else { BUCKET }
     }
 
     /// True if a consistent bucket must be able to bear the loss of a disk.

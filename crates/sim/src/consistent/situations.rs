@@ -71,7 +71,7 @@ impl<W: Workload> Run<W> {
 
     /// Notes what is so just now.
     pub(super) fn look_for_situations(&mut self) {
-        if self.world.setup.is_split() {
+        if self.world.setup.kind.is_split() {
             self.look_at_splits();
             self.look_at_prepared();
         }

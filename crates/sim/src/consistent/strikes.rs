@@ -174,7 +174,7 @@ impl<W: Workload> Run<W> {
             self.rng.pick(&self.world.setup.faults),
             self.rng.log_between(1_000, 6_000_000),
         );
-        let stages = self.stages_at(host, |_| self.world.setup.is_split());
+        let stages = self.stages_at(host, |_| self.world.setup.kind.is_split());
         match kind {
             FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.is_harmed() => {}
             FaultKind::Wipe if self.world.hosts[host].node.is_some() && self.world.is_ring_known_beside(host) => {

@@ -16,7 +16,7 @@ use torc_txn::Job;
 
 use crate::scenarios::set::{BUCKET, Set, id};
 use crate::setup::Setup;
-use crate::setup::changes::CALM_SEEDS_FROM;
+use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::lifecycle::Death;
 
@@ -82,7 +82,7 @@ impl Clients {
             partitions: 16,
             buckets,
             hostile_us: 3_600_000_000,
-            ..Setup::draw(CALM_SEEDS_FROM + seed)
+            ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.network.delay_us = (50, 1_000);
         (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);

@@ -22,7 +22,7 @@ use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
 use crate::setup::Setup;
-use crate::setup::changes::CALM_SEEDS_FROM;
+use crate::setup::kinds::RunKind;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Happening, World};
@@ -112,7 +112,7 @@ impl Set {
             buckets: vec![only],
             compares_late: true,
             hostile_us: EVER_US,
-            ..Setup::draw(CALM_SEEDS_FROM + seed)
+            ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
         setup.network.delay_us = (50, 1_000);

@@ -1,7 +1,5 @@
 //! The ring changes of a run: the part of the setup that [`crate::workloads::operator`] carries out.
 
-use std::ops::Range;
-
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::RUNNING_MAX_DEFAULT;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
@@ -9,16 +7,9 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::rng::Rng;
+use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, Setup, draw_network};
 
-/// In all runs from this seed on, partitions move beside all faults.
-pub(crate) const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
-/// Those of them in which nodes share machines, and crash with them.
-pub(crate) const MACHINE_SEEDS: Range<u64> = 1_200_000_000..1_250_000_000;
-/// Those of them in which clients also delete their keys, and tombstone GC collects them.
-pub(crate) const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
-/// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.
-pub(crate) const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// A separate random stream, so that it shifts no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
@@ -67,8 +58,8 @@ impl Setup {
     pub(crate) fn change_ring(&mut self) {
         let (mut rng, mut moving) = (Rng::new(self.seed, RING_STREAM), Rng::new(self.seed, MOVING_STREAM));
         match rng.below(10) {
-            _ if self.seed >= CALM_SEEDS_FROM => self.calm_all_but_the_ring(&mut rng),
-            _ if self.seed >= MOVING_SEEDS_FROM => self.move_beside_faults(&mut moving),
+            _ if self.kind == RunKind::RingOnly => self.calm_all_but_the_ring(&mut rng),
+            _ if self.kind.starts_from_moves() => self.move_beside_faults(&mut moving),
             0 if self.nodes > 1 => self.beside_faults(vec![Action::Reorder], 0, &mut rng),
             1 if self.nodes > 1 => self.calm_all_but_the_ring(&mut rng),
             _ if moving.percent(15) => self.move_beside_faults(&mut moving),
@@ -211,7 +202,7 @@ impl Setup {
     #[must_use]
     pub(crate) fn has_planner(&self) -> bool {
         let has_absences = self.group.as_ref().is_some_and(|plan| plan.has_absences);
-        self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.has_rescue() || has_absences
+        self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.kind.has_rescue() || has_absences
     }
 
     /// How many machines there are, spare ones included.

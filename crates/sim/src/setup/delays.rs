@@ -1,24 +1,15 @@
 //! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted.
 //! Other runs hardly ever get there.
 
-use std::ops::Range;
-
 use torc_core::base::limits::RUNNING_MAX_DEFAULT;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::rng::Rng;
-use crate::setup::changes::{Action, CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
+use crate::setup::changes::{Action, RingPlan};
+use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, GcPlan, Setup};
-
-/// Partitions move while writes wait in the queues of the stores.
-pub(crate) const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
-/// Keys are deleted and collected while older writes are still in the network.
-pub(crate) const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
-/// Disks are slow, and nodes have a memory budget for very few writes: they refuse those of others, and make their own
-/// wait. In the second range the ring changes, too.
-pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_300_000_000..QUEUED_SEEDS.start];
 
 /// A separate random stream, so that it shifts no other draws.
 const BACKLOG_STREAM: u64 = 61;
@@ -26,12 +17,11 @@ const BACKLOG_STREAM: u64 = 61;
 impl Setup {
     /// Makes the run one of these, if its seed says so.
     pub(crate) fn delay_writes(&mut self) {
-        if QUEUED_SEEDS.contains(&self.seed) {
-            self.queue_writes();
-        } else if OVERTAKEN_SEEDS.contains(&self.seed) {
-            self.overtake_writes();
-        } else if BACKLOG_SEEDS.iter().any(|seeds| seeds.contains(&self.seed)) {
-            self.fill_backlogs();
+        match self.kind {
+            RunKind::QueuedWrites => self.queue_writes(),
+            RunKind::OvertakenWrites => self.overtake_writes(),
+            RunKind::Backlog | RunKind::MovesWithBacklog => self.fill_backlogs(),
+            _ => {}
         }
     }
 

@@ -2,9 +2,8 @@
 //! clocks behave, which faults strike, and what the clients do.
 
 pub(crate) mod changes;
-pub mod delays;
-
-use std::ops::Range;
+mod delays;
+pub mod kinds;
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
@@ -15,14 +14,8 @@ use torc_core::model::quorum::QuorumSize;
 use crate::access::plan::AccessPlan;
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
-use crate::setup::changes::{GC_SEEDS, MACHINE_SEEDS, RingPlan};
-use crate::{access, consistent};
-
-/// In these runs the members have the feature `UPKEEP`, and every other one has tombstone GC. Most runs from seed 0 on
-/// stand for a cluster that is being upgraded.
-pub const UPGRADED_SEEDS: Range<u64> = 100_000_000..200_000_000;
-/// In these runs the members get that feature one by one during the faults, while tombstone GC is at work.
-pub const UPGRADING_SEEDS: Range<u64> = 200_000_000..300_000_000;
+use crate::setup::changes::RingPlan;
+use crate::setup::kinds::RunKind;
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -152,6 +145,8 @@ pub struct GcPlan {
 pub struct Setup {
     /// What it was drawn from.
     pub seed: u64,
+    /// What the run is about, which follows from the seed's range.
+    pub kind: RunKind,
     /// 1 to 7.
     pub nodes: usize,
     /// Data centres, to which nodes are assigned in turn; often 1.
@@ -210,6 +205,7 @@ impl Setup {
     /// Draws the setup of a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
+        let kind = RunKind::of(seed);
         let mut rng = Rng::new(seed, 1);
         let nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
         let mut faults = draw_faults(&mut rng);
@@ -228,9 +224,11 @@ impl Setup {
         }
         let mut contexts = Rng::new(seed, 11);
         let mut tombstone_gc = Rng::new(seed, 7);
-        let has_upkeep = UPGRADED_SEEDS.contains(&seed);
-        let is_about_gc =
-            GC_SEEDS.contains(&seed) || UPGRADING_SEEDS.contains(&seed) || (has_upkeep && seed.is_multiple_of(2));
+        let has_upkeep = kind == RunKind::Upgraded;
+        let is_about_gc = matches!(
+            kind,
+            RunKind::Upgrading | RunKind::MovesWithGc | RunKind::OvertakenWrites
+        ) || (has_upkeep && seed.is_multiple_of(2));
         let tombstone_gc = (tombstone_gc.percent(15) || is_about_gc).then(|| GcPlan {
             every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
             faulty_us: tombstone_gc.between(200, 600) * 1_000_000,
@@ -246,9 +244,10 @@ impl Setup {
         let hostile_us = rng.between(10, 60) * 1_000_000;
         let mut setup = Self {
             seed,
+            kind,
             nodes,
             dcs: draw_data_centres(seed, nodes),
-            nodes_per_machine: if MACHINE_SEEDS.contains(&seed) { 2 } else { 1 },
+            nodes_per_machine: if kind == RunKind::SharedMachines { 2 } else { 1 },
             has_upkeep,
             partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
@@ -303,11 +302,11 @@ impl Setup {
             compares_late: false,
             contexts,
         };
-        if (access::SEEDS_FROM..consistent::tables::SEEDS_FROM).contains(&seed) {
+        if kind.is_about_access() {
             setup.make_about_access();
             return setup;
         }
-        if seed >= consistent::SEEDS_FROM {
+        if kind.is_consistent() {
             setup.make_consistent();
             return setup;
         }

@@ -8,7 +8,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::checkers::Violation;
 use crate::run::Run;
-use crate::setup::UPGRADING_SEEDS;
+use crate::setup::kinds::RunKind;
 use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
@@ -31,10 +31,10 @@ impl Run {
         self.remember()
     }
 
-    /// In [`UPGRADING_SEEDS`]: proposes the feature `UPKEEP` for the next member that lacks it.
+    /// In [`RunKind::Upgrading`]: proposes the feature `UPKEEP` for the next member that lacks it.
     pub(crate) fn upgrade_a_member(&mut self) {
         let seed = self.world.setup.seed;
-        if !UPGRADING_SEEDS.contains(&seed) || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
+        if self.world.setup.kind != RunKind::Upgrading || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
             return;
         }
         let host = self.decisions_rng.index(self.world.hosts.len());
@@ -48,7 +48,7 @@ impl Run {
     /// tombstone GC nor an upgrade. The nodes are asked, not the world's ring: that keeps the highest epoch ever seen,
     /// and a lone node whose old disk is restored decides anew below it.
     pub(crate) fn check_upgraded(&self) -> Result<(), Violation> {
-        let is_upgrading = UPGRADING_SEEDS.contains(&self.world.setup.seed) && self.world.setup.tombstone_gc.is_some();
+        let is_upgrading = self.world.setup.kind == RunKind::Upgrading && self.world.setup.tombstone_gc.is_some();
         let is_upgraded = |host| {
             self.world
                 .cluster_at(host)

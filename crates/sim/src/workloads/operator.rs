@@ -101,7 +101,7 @@ impl Operator {
             Action::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
             Action::Resize => {
                 let bucket = world.setup.buckets[self.rng.index(world.setup.buckets.len())].id;
-                let bucket = if world.setup.has_tables() { POOL_ID } else { bucket };
+                let bucket = if world.setup.kind.has_tables() { POOL_ID } else { bucket };
                 return world
                     .ring
                     .cluster()

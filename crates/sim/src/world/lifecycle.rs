@@ -59,11 +59,11 @@ impl World {
         let image = this.disk.boot(nonce);
         let mut out = Outbox::new();
         let mut languages = torc_txn::Languages::from(torc_redis::Redis::default());
-        if self.setup.has_tables() && self.setup.is_split() {
+        if self.setup.kind.has_tables() && self.setup.kind.is_split() {
             languages = languages.with(torc_dynamodb::DynamoDb);
-        } else if self.setup.has_tables() {
+        } else if self.setup.kind.has_tables() {
             languages = languages.with(crate::consistent::tables::Journaling);
-        } else if self.setup.is_split() {
+        } else if self.setup.kind.is_split() {
             languages = torc_txn::Languages::default().with(crate::consistent::split::Lists::default());
         }
         let mut node = Node::new(

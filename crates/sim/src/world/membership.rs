@@ -9,7 +9,8 @@ use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
 use torc_core::protocol::effect::Input;
 
-use crate::setup::{Setup, UPGRADING_SEEDS};
+use crate::setup::Setup;
+use crate::setup::kinds::RunKind;
 use crate::world::data_centres::dc_of;
 use crate::world::lifecycle::Death;
 use crate::world::{Event, Happening, Loss, World, handshakes};
@@ -53,9 +54,9 @@ fn member(host: usize, setup: &Setup) -> Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Neighbours are in different racks, also those of one data centre.
         rack: format!("r{}", number / dcs % 3).into(),
-        features: if setup.has_tables() || setup.is_split() {
+        features: if setup.kind.has_tables() || setup.kind.is_split() {
             features::ALL
-        } else if UPGRADING_SEEDS.contains(&setup.seed) {
+        } else if setup.kind == RunKind::Upgrading {
             features::FEED
         } else if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
             // Tombstone GC has a path for each kind of member.
@@ -138,7 +139,7 @@ impl World {
             .member(id)
             .cloned()
             .unwrap_or_else(|| member(host, &self.setup));
-        if UPGRADING_SEEDS.contains(&self.setup.seed) {
+        if self.setup.kind == RunKind::Upgrading {
             own.features |= snapshot.cluster.features();
         }
         match snapshot.cluster.admit(&own) {

@@ -507,7 +507,7 @@ impl World {
         };
         self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
-        if self.setup.is_split() {
+        if self.setup.kind.is_split() {
             self.coverage.on_input(&input, self.ring.cluster());
         }
         let mut out = std::mem::take(&mut self.outbox);

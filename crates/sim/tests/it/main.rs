@@ -3,6 +3,7 @@
 mod claims;
 mod contexts;
 mod gossip;
+mod kinds;
 mod replay;
 mod scenarios;
 mod seeds;

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use torc_sim::consistent::{SEEDS_FROM, tables};
 use torc_sim::run::run;
+use torc_sim::setup::kinds::RunKind;
 
 fn hash_in_another_process(seed: u64) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_torc-sim"))
@@ -22,11 +22,11 @@ fn one_seed_gives_one_trace_in_two_processes() {
         23,
         42,
         99,
-        SEEDS_FROM,
-        torc_sim::access::SEEDS_FROM,
-        tables::SEEDS_FROM,
-        torc_sim::consistent::split::SEEDS_FROM,
-        torc_sim::consistent::split_tables::SEEDS_FROM,
+        RunKind::Consistent.seed(0),
+        RunKind::Access.seed(0),
+        RunKind::Tables.seed(0),
+        RunKind::Split.seed(0),
+        RunKind::SplitTables.seed(0),
     ] {
         let first = hash_in_another_process(seed);
         assert_eq!(first, hash_in_another_process(seed), "seed {seed}");

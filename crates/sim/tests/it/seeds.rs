@@ -1,8 +1,8 @@
 //! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups
 //! or workloads gives them other runs: then they are only seeds among others.
 
-use torc_sim::consistent::{SEEDS_FROM, split, split_tables, tables};
 use torc_sim::run::run;
+use torc_sim::setup::kinds::RunKind;
 
 fn is_clean(seed: u64) {
     let violation = run(seed, 0).violation;
@@ -279,12 +279,12 @@ fn a_clock_that_jumps_while_a_put_waits_stamps_nothing() {
 
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
-    (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
+    (RunKind::Consistent.seed(0)..RunKind::Consistent.seed(50)).for_each(is_clean);
 }
 
 #[test]
 fn the_first_runs_about_tables_are_clean() {
-    (tables::SEEDS_FROM..tables::SEEDS_FROM + 20).for_each(is_clean);
+    (RunKind::Tables.seed(0)..RunKind::Tables.seed(20)).for_each(is_clean);
 }
 
 /// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the
@@ -292,34 +292,34 @@ fn the_first_runs_about_tables_are_clean() {
 /// was lost for good.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id() {
-    is_clean(SEEDS_FROM + 51);
+    is_clean(RunKind::Consistent.seed(51));
 }
 
 /// The same, but the node restarted before it had settled. The peer then named the node's own last boot as the
 /// forgotten one.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
-    is_clean(SEEDS_FROM + 11_007);
+    is_clean(RunKind::Consistent.seed(11_007));
 }
 
 /// The same in the cluster group: the wiped node gave up its new member id while another voter was being removed.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_voter_from_the_cluster_group() {
-    is_clean(torc_sim::access::SEEDS_FROM + 566);
-    is_clean(torc_sim::access::SEEDS_FROM + 655);
+    is_clean(RunKind::Access.seed(566));
+    is_clean(RunKind::Access.seed(655));
 }
 
 /// A node restarted with plain links after the cluster was found ready to be secured, and got the entry with the key of
 /// the clients' CA.
 #[test]
 fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_secret() {
-    is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 6);
+    is_clean(RunKind::AccessWithDowngrades.seed(6));
 }
 
 /// A wiped node voted under its old member id and its new one, and its removal left two of four voters.
 #[test]
 fn the_removal_of_a_wiped_node_leaves_the_cluster_group_a_majority() {
-    is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 4_917);
+    is_clean(RunKind::AccessWithDowngrades.seed(4_917));
 }
 
 /// The hint of a delete stood in for the replica that had answered a put, and the put's retry was stamped again.
@@ -331,67 +331,67 @@ fn a_retry_is_looked_up_at_the_replicas_although_a_fallback_answers_first() {
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {
-    for seeds in torc_sim::setup::delays::BACKLOG_SEEDS {
-        seeds.take(3).for_each(is_clean);
+    for kind in [RunKind::Backlog, RunKind::MovesWithBacklog] {
+        (kind.seed(0)..kind.seed(3)).for_each(is_clean);
     }
 }
 
 #[test]
 fn the_first_seeds_about_split_buckets_are_clean() {
-    (split::SEEDS_FROM..split::SEEDS_FROM + 20).for_each(is_clean);
+    (RunKind::Split.seed(0)..RunKind::Split.seed(20)).for_each(is_clean);
 }
 
 #[test]
 fn the_first_seeds_about_rescues_of_split_buckets_are_clean() {
-    (split::RESCUE_SEEDS_FROM..split::RESCUE_SEEDS_FROM + 10).for_each(is_clean);
+    (RunKind::SplitRescue.seed(0)..RunKind::SplitRescue.seed(10)).for_each(is_clean);
 }
 
 /// The first two need the copy that a parent has kept. In the others the map forgets a group that had entries.
 #[test]
 fn a_rescue_recovers_a_split_that_the_child_or_the_map_has_lost() {
     for seed in [195, 309, 308, 325] {
-        is_clean(split::RESCUE_SEEDS_FROM + seed);
+        is_clean(RunKind::SplitRescue.seed(seed));
     }
 }
 
 /// A late message began the snapshot transfer again, which forgot the write of its last page and ended.
 #[test]
 fn a_member_is_caught_up_only_once_its_last_page_is_stored() {
-    is_clean(split::SEEDS_FROM + 19_586);
+    is_clean(RunKind::Split.seed(19_586));
 }
 
 /// After a long pause a node got thousands of a peer's heartbeats at once, and then suspected it for minutes.
 #[test]
 fn a_burst_of_heartbeats_leaves_no_peer_suspect() {
-    is_clean(split::SEEDS_FROM + 19_039);
+    is_clean(RunKind::Split.seed(19_039));
 }
 
 #[test]
 fn the_first_seeds_about_flushes_are_clean() {
-    (split::FLUSH_SEEDS_FROM..split::FLUSH_SEEDS_FROM + 10).for_each(is_clean);
+    (RunKind::Flushes.seed(0)..RunKind::Flushes.seed(10)).for_each(is_clean);
 }
 
 /// A client watched from a follower's revision, which had passed that of a transaction with a lock on the list.
 #[test]
 fn a_stale_read_is_watched_from_the_revision_of_its_key() {
-    is_clean(split::FLUSH_SEEDS_FROM + 11);
+    is_clean(RunKind::Flushes.seed(11));
 }
 
 /// The bucket was empty, so the flush deleted nothing, and the checker asked that all keys be invalidated.
 #[test]
 fn a_flush_of_an_empty_bucket_need_not_be_tracked() {
-    is_clean(split::FLUSH_SEEDS_FROM + 142);
+    is_clean(RunKind::Flushes.seed(142));
 }
 
 /// A page read the new generation of keys in a group that had yet to apply the flush.
 #[test]
 fn a_scan_beside_a_flush_finds_the_keys_that_it_writes_again() {
-    is_clean(split::FLUSH_SEEDS_FROM + 583);
+    is_clean(RunKind::Flushes.seed(583));
 }
 
 #[test]
 fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
-    (split_tables::RESCUE_SEEDS_FROM..split_tables::RESCUE_SEEDS_FROM + 5).for_each(is_clean);
+    (RunKind::SplitTablesRescue.seed(0)..RunKind::SplitTablesRescue.seed(5)).for_each(is_clean);
 }
 
 /// After a rescue the groups differed in their shared records, a chore went on from another group's cursor, an
@@ -399,32 +399,32 @@ fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
 #[test]
 fn a_rescue_leaves_schemas_chores_and_indexes_in_line() {
     for seed in [486, 212, 230, 740, 834] {
-        is_clean(split_tables::RESCUE_SEEDS_FROM + seed);
+        is_clean(RunKind::SplitTablesRescue.seed(seed));
     }
 }
 
 /// A paused survivor built an index without the items that the rescue had lost, and the checker asked for those.
 #[test]
 fn a_query_that_outlasts_a_rescue_may_miss_lost_items() {
-    is_clean(split_tables::RESCUE_SEEDS_FROM + 375);
+    is_clean(RunKind::SplitTablesRescue.seed(375));
 }
 
 #[test]
 fn the_first_seeds_about_split_tables_are_clean() {
-    let first = torc_sim::consistent::split_tables::SEEDS_FROM;
+    let first = RunKind::SplitTables.seed(0);
     (first..first + 10).for_each(is_clean);
 }
 
 /// A split was reassigned, and the checker looked for the schemas in the child that was never founded.
 #[test]
 fn a_replaced_child_needs_no_shared_records() {
-    is_clean(split_tables::SEEDS_FROM + 138);
+    is_clean(RunKind::SplitTables.seed(138));
 }
 
 /// A group reported its share of a chore before that was committed, and then lost it with its leader.
 #[test]
 fn a_chore_ends_only_once_every_share_is_committed() {
-    is_clean(torc_sim::consistent::split_tables::SEEDS_FROM + 263);
+    is_clean(RunKind::SplitTables.seed(263));
 }
 
 /// Leaders handed over, for balance or for moves, while an `UpdateTable` had locked all slots. Each transfer aborted
@@ -432,35 +432,35 @@ fn a_chore_ends_only_once_every_share_is_committed() {
 #[test]
 fn a_leader_hands_over_between_transactions_that_lock_all_slots() {
     for seed in [5_226, 7_123, 9_014] {
-        is_clean(split_tables::SEEDS_FROM + seed);
+        is_clean(RunKind::SplitTables.seed(seed));
     }
 }
 
 /// A leader with a full disk answered a watch's renewal without making it, and the feed ended under the watcher.
 #[test]
 fn a_full_disk_confirms_no_renewal_of_the_feed() {
-    is_clean(split::SEEDS_FROM + 1_587);
-    is_clean(split::SEEDS_FROM + 3_566);
+    is_clean(RunKind::Split.seed(1_587));
+    is_clean(RunKind::Split.seed(3_566));
 }
 
 /// An `UpdateTable` gave up its locks after each wait behind a queue of deliveries, and younger transactions took them.
 #[test]
 fn a_change_of_a_table_gets_through_among_deliveries() {
     for seed in [442, 650, 1_330] {
-        is_clean(split_tables::SEEDS_FROM + seed);
+        is_clean(RunKind::SplitTables.seed(seed));
     }
 }
 
 /// A whole pool got its stamp at its first split, and the checker took that for a record of a table.
 #[test]
 fn a_backup_of_tables_needs_no_stamp() {
-    is_clean(split_tables::SEEDS_FROM + 3_406);
+    is_clean(RunKind::SplitTables.seed(3_406));
 }
 
 /// A tenth of the messages were lost, and a transaction's reads took so long that it was stopped, with nothing applied.
 #[test]
 fn lost_messages_may_stop_a_transaction() {
-    is_clean(split::FLUSH_SEEDS_FROM + 609);
+    is_clean(RunKind::Flushes.seed(609));
 }
 
 /// A snapshot of a running node's disk was restored unnoticed, and two entries of the cluster group then differed

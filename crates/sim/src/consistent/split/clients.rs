@@ -6,20 +6,21 @@ use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use super::history::entries_in;
-use super::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
-use super::queues::Queues;
-use super::readers::Readers;
-use super::renames::Renames;
-use super::scans::Scans;
-use super::tracker::Tracker;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape};
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::split::history::entries_in;
+use crate::consistent::split::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
+use crate::consistent::split::queues::Queues;
+use crate::consistent::split::readers::Readers;
+use crate::consistent::split::renames::Renames;
+use crate::consistent::split::scans::Scans;
+use crate::consistent::split::tracker::Tracker;
 use crate::coverage;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::kinds::RunKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_045;
@@ -63,7 +64,7 @@ impl Clients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
-        let has_queues = !world.setup.has_rescue() && !world.setup.is_about_flushes();
+        let has_queues = !world.setup.kind.has_rescue() && world.setup.kind != RunKind::Flushes;
         Self {
             calls: Vec::new(),
             jobs: Vec::new(),
@@ -89,7 +90,12 @@ impl Clients {
         }
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
-        self.clients[client].request = match world.setup.group.as_ref().filter(|_| world.setup.is_about_flushes()) {
+        self.clients[client].request = match world
+            .setup
+            .group
+            .as_ref()
+            .filter(|_| world.setup.kind == RunKind::Flushes)
+        {
             Some(plan) => {
                 let (steps, is_stale) = self.vary(client, steps, plan, world.setup.load.keys as u8);
                 self.send_as(host, steps, is_stale, world)
@@ -257,7 +263,7 @@ impl Client {
 
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
-    if world.setup.has_rescue() && error == "Damaged" {
+    if world.setup.kind.has_rescue() && error == "Damaged" {
         // A survivor may lack records. If none does, the last calls find such an error.
         return true;
     }

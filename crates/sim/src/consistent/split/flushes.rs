@@ -10,9 +10,6 @@ use super::language::{Script, Step};
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate};
 
-/// All seeds from this one up to those about a split pool have flushes, stale reads, tracking and a restore.
-pub const FLUSH_SEEDS_FROM: u64 = 6_700_000_000;
-
 pub(super) struct Flushes<'a> {
     calls: &'a [Call],
     jobs: &'a [Script],

@@ -26,35 +26,31 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::names::{Home, home_of};
 use torc_txn::slots::SlotRange;
 
-pub(super) use self::clients::Clients;
-pub use self::flushes::FLUSH_SEEDS_FROM;
-use self::flushes::Flushes;
-use self::history::Versions;
-pub(crate) use self::language::Lists;
-use self::language::Step;
-pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
-pub use self::pipelines::PIPELINE_SEEDS_FROM;
-pub(super) use self::pipelines::Pipelines;
-use self::queues::{QUEUE_CLIENTS, QUEUES};
-use self::renames::RENAMER;
-pub use self::rescue::RESCUE_SEEDS_FROM;
-use self::scans::SCANNER;
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::Versions;
+use crate::consistent::split::language::Step;
+use crate::consistent::split::queues::{QUEUE_CLIENTS, QUEUES};
+use crate::consistent::split::renames::RENAMER;
+use crate::consistent::split::scans::SCANNER;
 use crate::consistent::tracker::TRACKER;
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, views};
+use crate::setup::kinds::RunKind;
 use crate::world::World;
+
+pub(super) use self::clients::Clients;
+pub(crate) use self::language::Lists;
+pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
+pub(super) use self::pipelines::Pipelines;
 
 /// How the names of heads, of a group's own record and of its ledger begin.
 pub(super) const HEADS: &[u8] = b"\0\x01H";
 pub(super) const GROUP: &[u8] = b"\0\0C";
 pub(super) const LEDGER: &[u8] = b"\0\0B";
-
-/// All seeds from this one up to those about a split pool simulate a split bucket.
-pub const SEEDS_FROM: u64 = 6_000_000_000;
 
 impl Workload for Clients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
@@ -127,7 +123,7 @@ impl Workload for Clients {
         let left = left.into_iter().collect::<Result<Vec<_>, _>>()?;
         run.clients.queues.check(&left.concat(), &run.world.setup)?;
         run.check_keys(hosts[0], &versions, left.iter().filter(|left| !left.is_empty()).count())?;
-        if run.world.setup.is_about_flushes() {
+        if run.world.setup.kind == RunKind::Flushes {
             run.check_restore(hosts, &versions)?;
         }
         Ok(())

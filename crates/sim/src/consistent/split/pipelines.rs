@@ -22,8 +22,6 @@ use crate::consistent::{BUCKET, Run};
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
-/// All seeds from this one up to those about rescues have these clients.
-pub const PIPELINE_SEEDS_FROM: u64 = 6_400_000_000;
 const STREAM: u64 = 4_064;
 const CLIENTS: usize = 3;
 /// One more client has no keys. It reads those of a pipeline that is under way.

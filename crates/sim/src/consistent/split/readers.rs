@@ -11,16 +11,17 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Record, Refusal, Watcher, writes_in};
 use torc_txn::{Head, Name, Replies, names};
 
-use super::history::{Versions, entries_in};
-use super::language::{length_in, list_key, token_of};
 use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::feed::{COPIER, WATCHER};
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::split::history::{Versions, entries_in};
+use crate::consistent::split::language::{length_in, list_key, token_of};
 use crate::coverage::{self, Situation};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::kinds::RunKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_046;
@@ -159,7 +160,7 @@ impl Readers {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER] {
-            let is_wanted = reader == COPIER && world.setup.is_about_flushes();
+            let is_wanted = reader == COPIER && world.setup.kind == RunKind::Flushes;
             if rng.percent(if is_wanted { 60 } else { 33 }) {
                 let at_us = plan.first_call_us + rng.below(1_000_000);
                 world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
@@ -248,7 +249,7 @@ impl Readers {
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
         let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
-        let may_lapse = is_too_late || world.has_dropped_changes || world.setup.has_rescue();
+        let may_lapse = is_too_late || world.has_dropped_changes || world.setup.kind.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
             Err(Refusal::DiskFull) if asked == Asked::Open && world.setup.faults.contains(&FaultKind::DiskFull) => {}

@@ -4,12 +4,13 @@ use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisReplies, Reply};
 
-use super::commands::send;
-use super::language::MOVING_LEASE_KEYS;
 use crate::checkers::Violation;
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::split::commands::send;
+use crate::consistent::split::language::MOVING_LEASE_KEYS;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::kinds::RunKind;
 use crate::world::{Alarm, Event, World};
 
 /// Its number in alarms.
@@ -26,7 +27,7 @@ impl Renames {
     /// It calls only in runs with faults: each move lets the lease end a little later.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (mut rng, setup) = (Rng::new(world.setup.seed, STREAM), &world.setup);
-        let keeps_leases = !setup.has_rescue() && !setup.is_about_flushes();
+        let keeps_leases = !setup.kind.has_rescue() && setup.kind != RunKind::Flushes;
         let is_calling = !setup.faults.is_empty() && keeps_leases && (plan.idle_us > 0 || rng.percent(25));
         if is_calling {
             world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(RENAMER, 0)));

@@ -23,9 +23,6 @@ use crate::consistent::call::{Call, Fate};
 use crate::consistent::rescue::Remains;
 use crate::coverage::{Loss, Situation};
 
-/// All seeds from this one up to those about flushes end with a rescue.
-pub const RESCUE_SEEDS_FROM: u64 = 6_500_000_000;
-
 /// What a group's surviving log has of a list.
 #[derive(Clone, Copy)]
 struct Source {

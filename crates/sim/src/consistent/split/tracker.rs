@@ -12,16 +12,17 @@ use torc_redis::operations::{self, Changes, Operation};
 use torc_txn::ChangeCursor;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
-use super::clients::TIMEOUT_MS;
-use super::flushes::Flushes;
-use super::history::{Applied, Versions};
-use super::language::list_key;
 use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::call::Call;
+use crate::consistent::split::clients::TIMEOUT_MS;
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::{Applied, Versions};
+use crate::consistent::split::language::list_key;
 use crate::consistent::tracker::TRACKER;
 use crate::coverage;
 use crate::rng::Rng;
+use crate::setup::kinds::RunKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_060;
@@ -48,7 +49,7 @@ impl Tracker {
     /// It calls in half of the runs about flushes.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
-        if world.setup.is_about_flushes() && rng.percent(50) {
+        if world.setup.kind == RunKind::Flushes && rng.percent(50) {
             world.schedule(first_call_us, Event::Outside(Alarm::Client(TRACKER, 0)));
         }
         Self {

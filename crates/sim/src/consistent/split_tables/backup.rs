@@ -22,7 +22,7 @@ impl Run<Clients> {
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
             // A group that got its slots again may have lost changes, and says so.
-            if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.has_rescue() {
+            if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.kind.has_rescue() {
                 return Ok(());
             }
             let copied =

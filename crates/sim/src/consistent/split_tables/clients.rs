@@ -184,7 +184,7 @@ impl Clients {
             }
             Request::DropOther if is_done => world.split_meets(coverage::Event::DroppedTable),
             // A survivor that was paused answers after the rescue, which may have lost the older items.
-            Request::Query if world.setup.has_rescue() && world.has_lost_disk => {}
+            Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {}
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));
                 if let Some(key) = older.difference(&found).next() {

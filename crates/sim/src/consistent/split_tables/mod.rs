@@ -18,7 +18,6 @@ use torc_txn::{Job, Replies};
 
 pub(super) use self::clients::Clients;
 use self::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
-pub use self::rescue::RESCUE_SEEDS_FROM;
 use crate::checkers::Violation;
 use crate::consistent::call::Call;
 use crate::consistent::members::Members;
@@ -26,9 +25,6 @@ use crate::consistent::plan::GroupPlan;
 use crate::consistent::workload::Workload;
 use crate::consistent::{Records, Run};
 use crate::world::World;
-
-/// All seeds from this one up simulate a split pool.
-pub const SEEDS_FROM: u64 = 7_000_000_000;
 
 /// By key.
 type Items = BTreeMap<u64, Value>;

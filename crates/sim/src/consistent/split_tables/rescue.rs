@@ -15,9 +15,6 @@ use crate::consistent::rescue::Remains;
 use crate::consistent::workload::Workload;
 use crate::coverage::{Loss, Situation};
 
-/// All seeds from this one up end with a rescue of the pool.
-pub const RESCUE_SEEDS_FROM: u64 = 7_500_000_000;
-
 impl Run<Clients> {
     pub(in crate::consistent) fn judge_rescued_tables(
         &mut self,

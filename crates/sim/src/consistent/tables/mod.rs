@@ -22,9 +22,6 @@ pub(crate) use clients::Clients;
 pub(crate) use journal::Journaling;
 use request::{Answer, Index, Query, Request, Source, TABLES};
 
-/// All seeds from this one on are about tables.
-pub const SEEDS_FROM: u64 = 5_000_000_000;
-
 impl Workload for Clients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
