@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use torc_sim::coverage::Situation;
 use torc_sim::run::run;
+use torc_sim::search::sweep::sweep;
 use torc_sim::setup::kinds::{KINDS, RunKind};
-use torc_sim::sweep::sweep;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -186,7 +186,7 @@ fn scenarios_command(seeds: u64) -> ExitCode {
 fn cost_command() -> ExitCode {
     const REQUESTS: u64 = 10_000;
     for nodes in [3, 10, 100, 1_000] {
-        let mut calm = torc_sim::measure::calm::Calm::of_size(nodes, 1_024, 1);
+        let mut calm = torc_sim::fault_free::Calm::of_size(nodes, 1_024, 1);
         // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
         for keys in [1, 10_000] {
             let (mut steps, mut seconds) = (0, f64::MAX);
@@ -309,8 +309,8 @@ fn cpu_seconds() -> f64 {
 #[cfg(feature = "mutants")]
 fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
     let started = Instant::now();
-    let hunts = torc_sim::mutants::hunt(first, seeds, names);
-    if let Err(error) = torc_sim::mutants::remember(&hunts) {
+    let hunts = torc_sim::search::mutants::hunt(first, seeds, names);
+    if let Err(error) = torc_sim::search::mutants::remember(&hunts) {
         eprintln!("cannot note the seeds in mutant_seeds.txt, so the next hunt searches again: {error}");
     }
     println!("{:<26} {:>6}  checker", "planted bug", "seed");

@@ -6,11 +6,11 @@ use torc_core::base::time::Wall;
 use torc_core::model::seal::Seals;
 use torc_frontends::http::{Route, admit, credentials, parse_raw, route};
 
-use crate::access::plan::BUCKETS;
+use crate::access::checkers::grants::{self, Operation};
 use crate::access::secrets;
 use crate::checkers::Violation;
-use crate::checkers::grants::{self, Operation};
 use crate::rng::Rng;
+use crate::setup::access::BUCKETS;
 use crate::world::World;
 
 /// Sends one batch to a host of a secured cluster, with one of the first `drawn` secrets.

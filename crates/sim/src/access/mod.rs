@@ -2,28 +2,31 @@
 //! it, changes its users, and removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with
 //! the same users everywhere.
 
+mod checkers;
 mod clients;
 mod machines;
-pub(crate) mod plan;
 mod requests;
-pub(crate) mod secrets;
+mod secrets;
 
 use std::mem::take;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use torc_core::protocol::effect::Notice;
 
+use crate::access::checkers::dismissal;
+use crate::access::checkers::revocation::Revocation;
+use crate::access::checkers::secrecy::Secrecy;
+use crate::access::checkers::users::{self, Users};
 use crate::access::machines::Machines;
-use crate::access::plan::AccessPlan;
 use crate::access::requests::Requests;
-use crate::checkers::revocation::Revocation;
-use crate::checkers::secrecy::Secrecy;
-use crate::checkers::users::{self, Users};
-use crate::checkers::{Violation, dismissal};
+use crate::checkers::Violation;
+use crate::faults::Faults;
+use crate::report::Report;
 use crate::rng::Rng;
-use crate::run::Report;
-use crate::world::faults::Faults;
-use crate::world::{Alarm, Event, Happening, World};
+use crate::setup::access::AccessPlan;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
+use crate::world::observations::Happening;
 
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.

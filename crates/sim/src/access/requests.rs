@@ -8,8 +8,9 @@ use torc_core::access::{Access, Change, Grant};
 use torc_core::cluster::{Answer, Command, Refusal};
 use torc_core::protocol::effect::Input;
 
+use crate::access::checkers::securing;
 use crate::access::secrets;
-use crate::checkers::{Violation, securing};
+use crate::checkers::Violation;
 use crate::rng::Rng;
 use crate::world::World;
 

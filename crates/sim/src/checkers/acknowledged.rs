@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
-use crate::history::{History, PutId};
+use crate::history::History;
+use crate::history::puts::PutId;
 use crate::world::{World, data_centres};
 
 /// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its

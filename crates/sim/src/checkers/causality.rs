@@ -4,7 +4,9 @@
 use torc_core::model::causality::Record;
 
 use crate::checkers::Violation;
-use crate::history::{History, covers, payload_of, short};
+use crate::history::History;
+use crate::history::contexts::{covers, short};
+use crate::history::reads::payload_of;
 use crate::world::World;
 use crate::world::disk::Changed;
 

@@ -3,7 +3,8 @@
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
-use crate::history::{Fate, Flush, History, KeyId, PutId, PutTrace};
+use crate::history::History;
+use crate::history::puts::{Fate, Flush, KeyId, PutId, PutTrace};
 
 /// Judges what a strict read showed.
 pub(crate) fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {

@@ -2,8 +2,10 @@
 //! (siblings), a greater timestamp won (lww), it has expired, or every copy was destroyed.
 
 use crate::checkers::{Violation, clearing};
-use crate::history::shown::Shown;
-use crate::history::{Fate, History, KeyId, PutId, clock_of};
+use crate::history::History;
+use crate::history::contexts::clock_of;
+use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {

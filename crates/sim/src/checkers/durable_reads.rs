@@ -1,9 +1,12 @@
 //! Durable read checker: what a read of a synced bucket returns is on the disk of some replica or fallback, as far as
 //! disks can be believed.
 
+use torc_core::model::causality::Record;
+
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{History, KeyId};
+use crate::history::History;
+use crate::history::puts::KeyId;
+use crate::history::reads::{Shown, payload_of};
 use crate::world::World;
 
 /// Judges a read that was just answered, sent at `sent_us`.
@@ -48,15 +51,14 @@ pub(crate) fn check(
 
 /// As `History::holds`, but a put that was never answered is known by its value alone: which dot it has is learned when
 /// a replica applies it, and a fallback may keep it durably before its slow replica does.
-fn holds(history: &History, id: usize, record: Option<&torc_core::model::causality::Record>) -> bool {
-    use torc_core::model::causality::Record;
+fn holds(history: &History, id: usize, record: Option<&Record>) -> bool {
     match record {
         Some(Record::Lww(lww)) if history.puts[id].clock().is_none() => {
-            crate::history::payload_of(&lww.payload) == Some(id) || history.keys[history.puts[id].key].puts.len() > 1
+            payload_of(&lww.payload) == Some(id) || history.keys[history.puts[id].key].puts.len() > 1
         }
         Some(Record::Siblings(kept)) if history.puts[id].dots.is_empty() => {
             let mut payloads = kept.siblings.iter().map(|sibling| &sibling.1.payload);
-            payloads.any(|payload| crate::history::payload_of(payload) == Some(id))
+            payloads.any(|payload| payload_of(payload) == Some(id))
         }
         record => history.holds(id, record),
     }

@@ -2,8 +2,9 @@
 //! and not later.
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{History, KeyId};
+use crate::history::History;
+use crate::history::puts::KeyId;
+use crate::history::reads::Shown;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 

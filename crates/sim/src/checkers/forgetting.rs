@@ -9,7 +9,9 @@ use torc_core::model::causality::{Context, Dot, Payload, Record, SiblingsRecord}
 use torc_core::node::Node;
 
 use crate::checkers::Violation;
-use crate::history::{History, KeyId, covers, short};
+use crate::history::History;
+use crate::history::contexts::{covers, short};
+use crate::history::puts::KeyId;
 use crate::world::World;
 use crate::world::disk::Changed;
 

@@ -7,8 +7,9 @@ use torc_core::model::causality::Record;
 use torc_core::model::storage::HintMemory;
 
 use crate::checkers::Violation;
-use crate::history::{History, answers_of};
+use crate::history::History;
 use crate::world::World;
+use crate::world::data_centres::answers_of;
 
 /// Judges a host that keeps a hint no longer.
 pub(crate) fn check_delivered(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
 use crate::history::History;
-use crate::history::shown::Shown;
+use crate::history::reads::Shown;
 
 /// One listed record: partition key and sort key.
 pub(crate) type Listed = (Vec<u8>, Vec<u8>);

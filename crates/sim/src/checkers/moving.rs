@@ -2,7 +2,8 @@
 //! each such write. In the end every change is over.
 
 use crate::checkers::Violation;
-use crate::history::{Fate, History, KeyId};
+use crate::history::History;
+use crate::history::puts::{Fate, KeyId};
 use crate::world::membership::Standing;
 use crate::world::{World, data_centres};
 

@@ -1,8 +1,9 @@
 //! Outcome checker: of the three outcomes, "not applied" is definite. A write that was answered so is never seen.
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{History, KeyId};
+use crate::history::History;
+use crate::history::puts::KeyId;
+use crate::history::reads::Shown;
 
 /// Judges what a read showed.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {

@@ -4,8 +4,10 @@
 use torc_core::base::time::Hlc;
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{Fate, History, KeyId, PutId, clock_of};
+use crate::history::History;
+use crate::history::contexts::clock_of;
+use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::reads::Shown;
 
 /// A strict read that was answered.
 #[derive(Clone, Debug)]

@@ -10,9 +10,12 @@ use torc_core::model::causality::{Dot, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
+use crate::history::History;
+use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::reads::payload_of;
 use crate::history::stamps::Stamp;
-use crate::history::{Fate, History, KeyId, PutId, answers_of, payload_of};
 use crate::world::World;
+use crate::world::data_centres::answers_of;
 
 /// Which versions have been stamped so far.
 #[derive(Debug, Default)]

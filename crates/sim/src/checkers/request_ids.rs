@@ -4,8 +4,10 @@
 use torc_core::model::causality::ClientContext;
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{History, KeyId, PutId, covers, own_dots};
+use crate::history::History;
+use crate::history::contexts::{covers, own_dots};
+use crate::history::puts::{KeyId, PutId};
+use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
 pub(crate) fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {

@@ -2,8 +2,9 @@
 //! that it pruned it.
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{Fate, History, KeyId};
+use crate::history::History;
+use crate::history::puts::{Fate, KeyId};
+use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {

@@ -8,7 +8,8 @@ use torc_core::model::causality::{Payload, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
-use crate::history::{History, covers};
+use crate::history::History;
+use crate::history::contexts::covers;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 

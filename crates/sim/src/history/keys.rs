@@ -9,8 +9,8 @@ use torc_core::model::causality::Record;
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
-use crate::history::PutId;
 use crate::history::lookup::Lookup;
+use crate::history::puts::PutId;
 
 #[derive(Debug)]
 pub(crate) struct Key {

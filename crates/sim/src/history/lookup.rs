@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use torc_core::base::time::Hlc;
 use torc_core::model::causality::Dot;
 
-use crate::history::{Fate, History, PutId};
+use crate::history::History;
+use crate::history::puts::{Fate, PutId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Lookup {

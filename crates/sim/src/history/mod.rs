@@ -1,190 +1,35 @@
 //! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is
 //! promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
 
+pub(crate) mod contexts;
 pub(crate) mod keys;
 pub(crate) mod lookup;
+mod losses;
+pub(crate) mod puts;
+pub(crate) mod reads;
 pub(crate) mod replicas;
-pub(crate) mod shown;
 pub(crate) mod stamps;
 
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use torc_core::base::id::ActorId;
-use torc_core::base::time::Hlc;
 use torc_core::cluster::ring::placement_hash;
-use torc_core::model::bucket::{Bucket, StorageClass};
-use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, Timestamp};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::{ClientContext, Dot, Record};
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
-use torc_core::model::quorum::QuorumSize;
 
+use crate::history::contexts::{covers, own_dots, short};
 use crate::history::keys::Key;
 use crate::history::lookup::Lookup;
-use crate::history::shown::put_of;
+use crate::history::puts::{Fate, Flush, KeyId, PutId, PutTrace, order_of};
+use crate::history::reads::payload_of;
 use crate::history::stamps::Stamp;
+use crate::world::World;
+use crate::world::data_centres::answers_of;
 use crate::world::disk::Changed;
-use crate::world::image::Records;
-use crate::world::{Loss, World};
-
-/// What orders lww writes: clock, then the actor's node, actor epoch and key epoch, then its counter.
-pub(crate) type Order = (u64, u32, u64, u64, u64);
-
-fn order_of(timestamp: Timestamp) -> Order {
-    let actor = timestamp.dot.actor;
-    (
-        timestamp.hlc.0,
-        actor.node.0,
-        actor.actor_epoch.0,
-        actor.key_epoch,
-        timestamp.dot.counter,
-    )
-}
-
-/// Index of a put or delete.
-pub(crate) type PutId = usize;
-/// Index of a key.
-pub(crate) type KeyId = usize;
-
-/// How a put ended, as far as its client knows.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Fate {
-    /// Not yet.
-    Pending,
-    /// Its quorum has it.
-    Acknowledged,
-    /// It certainly was not applied.
-    NotApplied,
-    /// Nobody can tell.
-    Unknown,
-}
-
-/// One put or delete.
-#[derive(Debug)]
-pub(crate) struct PutTrace {
-    pub key: KeyId,
-    /// Writes a tombstone.
-    pub is_delete: bool,
-    /// It replaces what a quorum read at its replica finds.
-    pub reads_first: bool,
-    /// No record is left that has seen what it replaced.
-    pub is_cover_void: bool,
-    /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was
-    /// stamped under another dot can't be known to be the same write.
-    pub has_lost_name: bool,
-    /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
-    pub saw: Vec<PutId>,
-    /// The token that went with it.
-    pub sent: Option<ClientContext>,
-    /// For retries.
-    pub request: Option<String>,
-    /// Its time to live, in milliseconds.
-    pub ttl_ms: Option<u64>,
-    /// Answers that it waits for, at least.
-    pub w: u8,
-    /// By which name or number.
-    pub size: QuorumSize,
-    /// Replicas only.
-    pub strict: bool,
-    /// When its first attempt was sent.
-    pub started_us: u64,
-    /// When its client knew how it had ended.
-    pub ended_us: u64,
-    pub fate: Fate,
-    /// How often it was sent.
-    pub attempts: u32,
-    /// An attempt's outcome is unknown.
-    pub may_be_applied: bool,
-    /// The token it was answered, each time.
-    pub answers: Vec<ClientContext>,
-    /// Dots under which it was seen in a store, or which its answers name.
-    pub dots: BTreeSet<Dot>,
-    /// Timestamps under which its value was seen in a store (lww).
-    pub timestamps: BTreeSet<Order>,
-    /// Every copy that was promised is gone by a fault that no store can survive.
-    pub is_void: bool,
-    /// It was dead, and a replica has collected it.
-    pub is_collected: bool,
-    /// More replicas have forgotten it than a read quorum can bridge.
-    pub is_quorum_void: bool,
-    /// Replicas that held it, lost it and knew that they had lost something.
-    pub lost_by: BTreeSet<usize>,
-    /// Puts whose clients had been shown this one.
-    pub seen_by: Vec<PutId>,
-}
-
-impl PutTrace {
-    /// A put that is about to be sent for the first time.
-    #[must_use]
-    pub(crate) fn new(key: KeyId, now_us: u64) -> Self {
-        Self {
-            key,
-            is_delete: false,
-            reads_first: false,
-            is_cover_void: false,
-            has_lost_name: false,
-            saw: Vec::new(),
-            sent: None,
-            request: None,
-            ttl_ms: None,
-            w: 1,
-            size: QuorumSize::One,
-            strict: false,
-            started_us: now_us,
-            ended_us: now_us,
-            fate: Fate::Pending,
-            attempts: 1,
-            may_be_applied: false,
-            answers: Vec::new(),
-            dots: BTreeSet::new(),
-            timestamps: BTreeSet::new(),
-            is_void: false,
-            is_collected: false,
-            is_quorum_void: false,
-            lost_by: BTreeSet::new(),
-            seen_by: Vec::new(),
-        }
-    }
-
-    /// The clock that an lww bucket answered.
-    #[must_use]
-    pub(crate) fn clock(&self) -> Option<Hlc> {
-        self.answers.iter().filter_map(clock_of).max()
-    }
-
-    /// May be anywhere.
-    #[must_use]
-    pub(crate) fn may_exist(&self) -> bool {
-        self.fate != Fate::NotApplied || self.may_be_applied
-    }
-
-    /// It may have expired by `now_us`, on the fastest sound clock.
-    #[must_use]
-    pub(crate) fn may_have_expired(&self, now_us: u64) -> bool {
-        const SKEW_MS_MAX: u64 = 30_000;
-        self.ttl_ms
-            .is_some_and(|ttl_ms| self.started_us / 1_000 + ttl_ms <= now_us / 1_000 + SKEW_MS_MAX)
-    }
-}
-
-/// One clear of the bucket of registers.
-#[derive(Debug)]
-pub(crate) struct Flush {
-    /// When it was sent.
-    pub started_us: u64,
-    /// When its client knew how it had ended.
-    pub ended_us: u64,
-    pub fate: Fate,
-    /// Replicas that it asks for what they hold.
-    pub r: u8,
-    /// Replicas that hold it.
-    pub w: u8,
-    /// Replicas only.
-    pub is_strict: bool,
-    /// A replica lost what had cleared a partition.
-    pub is_void: bool,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -311,51 +156,6 @@ impl History {
         }
     }
 
-    /// A host lost some of what it was believed to hold.
-    pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
-        for (name, record) in before {
-            let after = world.believed(host, name);
-            if after == Some(record) || !world.takes_writes(host, name) {
-                continue;
-            }
-            if name.is_partition_head() {
-                self.on_clear_lost(name, world);
-            }
-            let Some(key_id) = self.key_of(name) else { continue };
-            let is_on_disk = self.keys[key_id].bucket.storage == StorageClass::Disk;
-            let is_silent = match loss {
-                Loss::Known => false,
-                Loss::Lied => self.keys[key_id].is_synced(),
-                Loss::Replaced => is_on_disk,
-            };
-            self.on_lost_record(key_id, host, record, is_silent, world);
-        }
-        if loss != Loss::Known {
-            self.on_mark_lost(host, world);
-            self.on_rolled_back(host, world);
-        }
-    }
-
-    /// A replica lost what had cleared a partition: what that hides is as if the replica had lost it.
-    fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
-        self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
-        let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
-        let hidden = |key: &&mut Key| place_of(&key.name) == place_of(head);
-        for key in self.keys.iter_mut().filter(hidden) {
-            key.lost_at_us = Some(world.now_us);
-        }
-    }
-
-    /// The only copy of some keys is an older one: nobody else remembers what had been collected of them.
-    fn on_rolled_back(&mut self, host: usize, world: &World) {
-        for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
-            key.lost_at_us = Some(world.now_us);
-            for &id in &key.puts {
-                self.puts[id].is_collected = false;
-            }
-        }
-    }
-
     /// A replica has collected a dead record: the only promise left is that it does not come back.
     pub(crate) fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
@@ -395,80 +195,6 @@ impl History {
         let put = &self.puts[id];
         let mut pruned = self.keys[put.key].pruned.iter();
         pruned.any(|(_, actor)| put.dots.iter().any(|dot| dot.actor == *actor))
-    }
-
-    /// A host lost its hints of these records. They may have been all there was.
-    pub(crate) fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
-        for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
-            self.on_copy_gone(key, world);
-        }
-    }
-
-    pub(crate) fn on_copy_gone(&mut self, key: KeyId, world: &World) {
-        self.keys[key].lost_at_us = Some(world.now_us);
-        self.void_what_is_gone(key, world);
-    }
-
-    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on
-    /// an older disk delivers nothing that it finds there.
-    pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
-        let Some(key) = self.key_of(name) else { return };
-        if self.keys[key].lost_at_us.is_some() {
-            self.void_what_is_gone(key, world);
-        }
-    }
-
-    fn void_what_is_gone(&mut self, key: KeyId, world: &World) {
-        self.look_for_covers(key, world);
-        for id in self.keys[key].puts.clone() {
-            if self.puts[id].fate == Fate::Acknowledged {
-                self.void_if_gone(id, world);
-            }
-        }
-    }
-
-    /// What a host knew to have lost it knows no longer: its disk is one that had not lost it yet, or never had it.
-    fn on_mark_lost(&mut self, host: usize, world: &World) {
-        for id in 0..self.puts.len() {
-            let name = &self.keys[self.puts[id].key].name;
-            let is_back = self.holds(id, world.believed(host, name).map(AsRef::as_ref));
-            let put = &mut self.puts[id];
-            put.is_quorum_void |= put.lost_by.contains(&host) && !is_back;
-        }
-    }
-
-    fn on_lost_record(&mut self, key_id: KeyId, host: usize, before: &Record, is_silent: bool, world: &World) {
-        self.keys[key_id].lost_at_us = Some(world.now_us);
-        self.look_for_covers(key_id, world);
-        for id in self.keys[key_id].puts.clone() {
-            if self.puts[id].fate != Fate::Acknowledged || !self.holds(id, Some(before)) {
-                continue;
-            }
-            if self.holds(id, world.believed(host, &self.keys[key_id].name).map(AsRef::as_ref)) {
-                continue;
-            }
-            let key = &self.keys[key_id];
-            let holders = self
-                .holders(id, world)
-                .into_iter()
-                .filter(|&replica| replica != host)
-                .count();
-            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are
-            // rebuilding, and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of
-            // those: then the rebuild is sure to meet w−1 holders.
-            let had_w = self.puts[id].w >= key.w;
-            let is_bridged = !is_silent && holders > 0 && (had_w || holders + 1 >= usize::from(key.w));
-            self.puts[id].is_quorum_void |= !is_bridged;
-            self.puts[id].lost_by.insert(host);
-            self.void_if_gone(id, world);
-        }
-    }
-
-    fn void_if_gone(&mut self, id: PutId, world: &World) {
-        if self.holders(id, world).is_empty() && self.keepers(id, world).next().is_none() {
-            self.puts[id].is_void = true;
-            self.puts[id].is_quorum_void = true;
-        }
     }
 
     /// The replicas that hold a put, or something that replaced it.
@@ -546,71 +272,4 @@ impl History {
     pub(crate) fn was_seen(&self, id: PutId) -> bool {
         self.puts[id].seen_by.iter().any(|&other| self.puts[other].may_exist()) || self.may_be_found(id)
     }
-}
-
-/// A dot in a few characters.
-#[must_use]
-pub(crate) fn short(dot: Dot) -> String {
-    let Dot { actor, counter } = dot;
-    format!(
-        "{:02x}-{:04x}.{}:{counter}",
-        actor.node.0 & 0xff,
-        actor.actor_epoch.0 & 0xffff,
-        actor.key_epoch
-    )
-}
-
-/// The put that wrote a version.
-#[must_use]
-pub(crate) fn payload_of(payload: &Payload) -> Option<PutId> {
-    match payload {
-        Payload::Value(value) => put_of(&value.data),
-        Payload::Tombstone | Payload::HashHead => None,
-    }
-}
-
-/// The clock of an lww token.
-#[must_use]
-pub(crate) fn clock_of(context: &ClientContext) -> Option<Hlc> {
-    match context {
-        ClientContext::Clock(hlc) => Some(*hlc),
-        ClientContext::Dots(_) => None,
-    }
-}
-
-/// Whether a context has seen a dot, by the definition: up to its actor's counter in the vector, or as a single dot.
-#[must_use]
-pub(crate) fn covers(context: &Context, dot: Dot) -> bool {
-    context
-        .vector()
-        .iter()
-        .any(|&(actor, counter)| actor == dot.actor && dot.counter <= counter)
-        || context.dots().contains(&dot)
-}
-
-/// How many answers a quorum asks for, of `n` in one data centre.
-#[must_use]
-pub(crate) fn answers_of(size: QuorumSize, n: u8) -> u8 {
-    match size {
-        QuorumSize::Count(count) => count,
-        QuorumSize::One | QuorumSize::LocalOne | QuorumSize::OneIn(_) => 1,
-        QuorumSize::Quorum | QuorumSize::LocalQuorum | QuorumSize::EachQuorum | QuorumSize::QuorumIn(_) => n / 2 + 1,
-        QuorumSize::All => n,
-    }
-}
-
-/// The dots that an answer names beyond what was sent: the put's own.
-#[must_use]
-pub(crate) fn own_dots(sent: Option<&ClientContext>, answer: &ClientContext) -> Vec<Dot> {
-    let ClientContext::Dots(answer) = answer else {
-        return Vec::new();
-    };
-    let empty = Context::new();
-    let sent = match sent {
-        Some(ClientContext::Dots(sent)) => sent,
-        Some(ClientContext::Clock(_)) | None => &empty,
-    };
-    let tops = answer.vector().iter().map(|&(actor, counter)| Dot { actor, counter });
-    let all = tops.chain(answer.dots().iter().copied());
-    all.filter(|&dot| !covers(sent, dot)).collect()
 }

@@ -2,9 +2,11 @@
 
 use torc_core::model::quorum::QuorumSize;
 
+use crate::history::History;
 use crate::history::keys::Key;
-use crate::history::{History, KeyId, answers_of};
-use crate::world::{World, data_centres};
+use crate::history::puts::KeyId;
+use crate::world::World;
+use crate::world::data_centres::{self, answers_of};
 
 impl Key {
     /// How many of its n replicas a quorum asks for at a host; with `None`, at whichever host asks for the fewest.

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 
-use crate::history::{Fate, History, KeyId, PutId, PutTrace, covers};
+use crate::history::History;
+use crate::history::contexts::covers;
+use crate::history::puts::{Fate, KeyId, PutId, PutTrace};
 use crate::world::World;
 
 /// What a new version replaced when it was stamped.

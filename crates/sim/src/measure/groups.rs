@@ -11,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use torc_redis::{Job, RedisJob};
 use torc_txn::slots::slot_of;
 
-use crate::measure::calm::Calm;
+use crate::fault_free::Calm;
 use crate::rng::Rng;
 
 /// Longer than leaders take to reach their preferred nodes.

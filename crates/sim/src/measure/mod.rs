@@ -1,6 +1,5 @@
 //! Measurements of the core without faults or checkers: what a request, a plan and gossip cost.
 
-pub mod calm;
 pub mod gossip;
 pub mod groups;
 pub mod placements;

@@ -6,7 +6,7 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::Outcome;
 
-use crate::measure::calm::{Calm, NODES};
+use crate::fault_free::{Calm, NODES};
 use crate::rng::Rng;
 
 /// The bucket of Redis clients.

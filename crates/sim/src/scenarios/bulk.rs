@@ -7,7 +7,7 @@ use torc_core::model::command::{Command, Import, Options, Target};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, Quorum};
 
-use crate::scenarios::set::{A, B, Set};
+use crate::scenarios::fixture::{A, B, Set};
 use crate::world::bandwidth::Bandwidth;
 use crate::world::disk::SyncMode;
 

@@ -12,7 +12,7 @@ use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::scenarios::set::{BUCKET, Set};
+use crate::scenarios::fixture::{BUCKET, Set};
 use crate::world::lifecycle::Death;
 
 const HOUR_MS: i64 = 3_600_000;

@@ -7,7 +7,7 @@ use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::model::storage::DiskSpace;
 use torc_core::protocol::work::Work;
 
-use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, goal, id};
+use crate::scenarios::fixture::{A, B, SOURCE, Set, TARGET, goal, id};
 use crate::world::lifecycle::Death;
 
 pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {

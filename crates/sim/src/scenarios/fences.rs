@@ -4,7 +4,7 @@ use torc_core::cluster::{Command, Stage, Step};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 
-use crate::scenarios::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
+use crate::scenarios::fixture::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
 /// The source acknowledges, leaves, and returns in the place of a replica that the write has not reached yet.

@@ -10,7 +10,7 @@ use torc_redis::RedisJob;
 use torc_txn::feed::{self, Mark, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
-use crate::scenarios::set::Set;
+use crate::scenarios::fixture::Set;
 
 const STRONG: BucketId = BucketId(1);
 

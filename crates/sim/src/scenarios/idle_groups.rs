@@ -5,7 +5,7 @@ use torc_core::raft::PATIENCE_MS;
 use torc_redis::Reply;
 
 use crate::rng::Rng;
-use crate::scenarios::set::Set;
+use crate::scenarios::fixture::Set;
 use crate::scenarios::split_bucket::NODES;
 use crate::world::lifecycle::Death;
 

@@ -4,7 +4,7 @@ use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
 
-use crate::scenarios::set::{A, B, SOURCE, Set};
+use crate::scenarios::fixture::{A, B, SOURCE, Set};
 use crate::world::disk::SyncMode;
 
 const WANTS: [KeysWant; 3] = [KeysWant::Count { end: None }, KeysWant::Keys(9), KeysWant::Records(9)];

@@ -5,7 +5,7 @@ use torc_core::cluster;
 use torc_redis::Reply;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::set::{Set, id};
+use crate::scenarios::fixture::{Set, id};
 use crate::scenarios::split_bucket::{NODES, STRONG};
 use crate::world::lifecycle::Death;
 

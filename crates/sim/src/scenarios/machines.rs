@@ -14,7 +14,7 @@ use torc_core::model::quorum::QuorumSize::Quorum;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::set::{BUCKET, Set, id};
+use crate::scenarios::fixture::{BUCKET, Set, id};
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 use crate::world::World;

@@ -8,7 +8,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::effect::Input;
 
-use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
+use crate::scenarios::fixture::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
 
 /// It was paused, so its connections are open, and its partition has not changed yet.
 pub(crate) fn a_removed_node_returns(seed: u64) {

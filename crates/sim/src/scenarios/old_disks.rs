@@ -8,7 +8,7 @@ use torc_core::model::command::Options;
 use torc_core::node::Node;
 use torc_redis::Reply;
 
-use crate::scenarios::set::{Set, id};
+use crate::scenarios::fixture::{Set, id};
 use crate::world::lifecycle::Death;
 
 const STRONG: BucketId = BucketId(1);

@@ -14,7 +14,7 @@ use torc_redis::RedisJob;
 use torc_txn::Job;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::set::{BUCKET, Set};
+use crate::scenarios::fixture::{BUCKET, Set};
 
 const STRONG: BucketId = BucketId(1);
 const HOSTS: [usize; 3] = [0, 1, 2];

@@ -12,7 +12,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::protocol::work::Work;
 use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
-use crate::scenarios::set::{BUCKET, PLACE, Set, id};
+use crate::scenarios::fixture::{BUCKET, PLACE, Set, id};
 use crate::world::bandwidth::Bandwidth;
 
 const GIVES: usize = 0;

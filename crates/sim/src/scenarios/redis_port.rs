@@ -12,9 +12,9 @@ use torc_core::protocol::effect::Input;
 use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::rng::Rng;
-use crate::scenarios::set::{Set, id};
-use crate::world::clients::Table;
+use crate::scenarios::fixture::{Set, id};
 use crate::world::lifecycle::Death;
+use crate::world::presence::Table;
 
 /// Two of the hosts are no replicas of the bucket.
 const NODES: usize = 5;

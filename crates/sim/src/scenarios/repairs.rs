@@ -7,7 +7,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::work::{PaceChange, Work};
 
-use crate::scenarios::set::{A, BUCKET, SOURCE, Set, TARGET};
+use crate::scenarios::fixture::{A, BUCKET, SOURCE, Set, TARGET};
 use crate::world::disk::SyncMode;
 
 const MISSED: usize = 1_000;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use torc_core::model::quorum::QuorumSize;
 
-use crate::scenarios::set::Set;
+use crate::scenarios::fixture::Set;
 use crate::world::lifecycle::Death;
 
 const HOST: usize = 1;

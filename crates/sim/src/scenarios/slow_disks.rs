@@ -16,7 +16,7 @@ use torc_core::protocol::work::Work;
 use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::checkers::memory::{self, Bounds};
-use crate::scenarios::set::{BUCKET, Set};
+use crate::scenarios::fixture::{BUCKET, Set};
 use crate::world::disk::SyncMode;
 
 const BACKLOG_BYTES: usize = 128 << 10;

@@ -13,7 +13,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::node::Node;
 use torc_core::protocol::effect::Input;
 
-use crate::scenarios::set::{Set, id};
+use crate::scenarios::fixture::{Set, id};
 use crate::world::bandwidth::Bandwidth;
 
 const STRONG: BucketId = BucketId(1);

@@ -10,7 +10,7 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::set::{Set, id};
+use crate::scenarios::fixture::{Set, id};
 
 pub(super) const STRONG: BucketId = BucketId(1);
 pub(super) const NODES: usize = 5;

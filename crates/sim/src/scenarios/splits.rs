@@ -7,7 +7,7 @@ use torc_core::model::command::Options;
 use torc_redis::Reply;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::set::Set;
+use crate::scenarios::fixture::Set;
 
 const STRONG: BucketId = BucketId(1);
 /// Its slot is in the upper half.

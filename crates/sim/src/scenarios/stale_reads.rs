@@ -7,7 +7,7 @@ use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisReplies, Reply};
 
-use crate::scenarios::set::{Set, id};
+use crate::scenarios::fixture::{Set, id};
 use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
 

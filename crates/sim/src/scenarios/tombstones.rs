@@ -14,7 +14,7 @@ use torc_core::model::quorum::QuorumSize::{All, One};
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
 
-use crate::scenarios::set::{A, B, BUCKET, SOURCE, Set, TARGET, goal, id};
+use crate::scenarios::fixture::{A, B, BUCKET, SOURCE, Set, TARGET, goal, id};
 use crate::world::clock::EPOCH_MS;
 use crate::world::disk::SyncMode;
 

@@ -9,7 +9,7 @@ use torc_redis::{JobBuilder, RedisReplies, Reply};
 use torc_txn::slots::SLOTS;
 
 use crate::rng::Rng;
-use crate::scenarios::set::Set;
+use crate::scenarios::fixture::Set;
 use crate::scenarios::split_bucket::STRONG;
 
 /// The key's slot is in the upper half. Members 0 and 3,000 are trimmed and added again, so that each of the sweep's

@@ -1,9 +1,11 @@
 //! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and
 //! clocks behave, which faults strike, and what the clients do.
 
-pub(crate) mod changes;
-mod delays;
+pub(crate) mod access;
+pub(crate) mod consistent;
+mod delayed_writes;
 pub mod kinds;
+pub(crate) mod ring_changes;
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
@@ -11,11 +13,11 @@ use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::access::plan::AccessPlan;
-use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
-use crate::setup::changes::RingPlan;
+use crate::setup::access::AccessPlan;
+use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
+use crate::setup::ring_changes::RingPlan;
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;

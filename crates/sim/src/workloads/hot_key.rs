@@ -13,10 +13,11 @@ use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
-use crate::history::answers_of;
 use crate::rng::Rng;
+use crate::world::World;
+use crate::world::data_centres::answers_of;
 use crate::world::disk::Changed;
-use crate::world::{Alarm, Event, World};
+use crate::world::events::{Alarm, Event};
 
 /// Some wait less than the update that they are coalesced with, some more.
 const TIMEOUTS_MS: [u32; 4] = [400, 1_000, 1_500, 3_000];

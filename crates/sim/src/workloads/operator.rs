@@ -12,11 +12,12 @@ use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::setup::changes::{Action, RingPlan};
+use crate::setup::ring_changes::{Action, RingPlan};
 use crate::workloads::scratch;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
-use crate::world::{Alarm, Event, World};
 
 /// A separate random stream, so that it shifts no other draws.
 const STREAM: u64 = 32;

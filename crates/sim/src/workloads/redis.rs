@@ -15,10 +15,13 @@ use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Upda
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
-use crate::history::{Fate, Flush, History, answers_of};
+use crate::history::History;
+use crate::history::puts::{Fate, Flush};
 use crate::rng::Rng;
+use crate::world::World;
 use crate::world::clock::EPOCH_MS;
-use crate::world::{Alarm, Event, World};
+use crate::world::data_centres::answers_of;
+use crate::world::events::{Alarm, Event};
 
 const CLIENTS: usize = 2;
 const TIMEOUT_MS: u32 = 1_000;

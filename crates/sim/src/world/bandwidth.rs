@@ -7,8 +7,9 @@ use torc_core::protocol::effect::ARRIVING_MS;
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::encode_frame;
 
+use crate::world::World;
+use crate::world::events::Event;
 use crate::world::sending::Parcel;
-use crate::world::{Event, World};
 
 /// The same for each direction of each link.
 #[derive(Debug)]

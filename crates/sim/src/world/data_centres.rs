@@ -3,12 +3,21 @@
 
 use torc_core::model::quorum::QuorumSize;
 
-use crate::history::answers_of;
-
 /// The data centre of a host; neighbours are in different ones.
 #[must_use]
 pub(crate) fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs
+}
+
+/// How many answers a quorum asks for, of `n` in one data centre.
+#[must_use]
+pub(crate) fn answers_of(size: QuorumSize, n: u8) -> u8 {
+    match size {
+        QuorumSize::Count(count) => count,
+        QuorumSize::One | QuorumSize::LocalOne | QuorumSize::OneIn(_) => 1,
+        QuorumSize::Quorum | QuorumSize::LocalQuorum | QuorumSize::EachQuorum | QuorumSize::QuorumIn(_) => n / 2 + 1,
+        QuorumSize::All => n,
+    }
 }
 
 /// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together.

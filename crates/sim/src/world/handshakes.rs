@@ -17,8 +17,9 @@ use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::{encode_frame, encode_reply_frame};
 
+use crate::world::World;
+use crate::world::events::Event;
 use crate::world::sending::Parcel;
-use crate::world::{Event, World};
 
 /// A node's settings for its links, in the order in which an operator goes through them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

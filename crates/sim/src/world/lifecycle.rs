@@ -8,12 +8,16 @@ use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 
+use crate::languages::journal::Journaling;
+use crate::languages::lists::Lists;
+use crate::world::World;
 use crate::world::disk::SyncMode;
+use crate::world::events::Event;
 use crate::world::handshakes::Transport;
 use crate::world::image::{Hints, Image, Records};
 use crate::world::membership::Standing;
 use crate::world::network::End;
-use crate::world::{Event, Happening, Loss, World};
+use crate::world::observations::{Happening, Loss};
 
 /// How often a stopping host looks whether it is drained before it gives up.
 const DRAIN_TIMES_MAX: u32 = 40;
@@ -62,9 +66,9 @@ impl World {
         if self.setup.kind.has_tables() && self.setup.kind.is_split() {
             languages = languages.with(torc_dynamodb::DynamoDb);
         } else if self.setup.kind.has_tables() {
-            languages = languages.with(crate::consistent::tables::Journaling);
+            languages = languages.with(Journaling);
         } else if self.setup.kind.is_split() {
-            languages = torc_txn::Languages::default().with(crate::consistent::split::Lists::default());
+            languages = torc_txn::Languages::default().with(Lists::default());
         }
         let mut node = Node::new(
             seed,
@@ -334,90 +338,6 @@ impl World {
             ..StoreHealth::default()
         };
         self.step(host, Input::StoreHealth(health));
-    }
-
-    /// Connects two hosts, if both run and nothing keeps them apart.
-    pub(crate) fn connect(&mut self, a: usize, b: usize) {
-        let both_run = self.hosts[a].node.is_some() && self.hosts[b].node.is_some();
-        if !both_run || self.network.is_severed(a, b) {
-            return;
-        }
-        if self.handshakes.is_some() {
-            self.call_member(a, b);
-            self.call_member(b, a);
-        } else {
-            self.open_link(a, b);
-        }
-    }
-
-    /// Each end hears of the new connection in its own time.
-    pub(super) fn open_link(&mut self, a: usize, b: usize) {
-        self.generation += 1;
-        let generation = self.generation;
-        for (host, peer) in [(a, b), (b, a)] {
-            let at = self.now_us + self.rng.between(100, 30_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, generation, true));
-        }
-    }
-
-    /// Breaks the connection of two hosts; each end hears of it in its own time.
-    pub(crate) fn disconnect(&mut self, a: usize, b: usize) {
-        for (host, peer) in [(a, b), (b, a)] {
-            self.break_end(host, peer);
-        }
-    }
-
-    pub(super) fn on_link(&mut self, host: usize, boot: u32, peer: usize, peer_boot: u32, generation: u32, up: bool) {
-        if self.hosts[host].boot != boot || self.hosts[host].node.is_none() {
-            return;
-        }
-        let end = self.network.end(host, peer);
-        let node = self.hosts[peer].id;
-        if !up {
-            if end.is_up && end.generation == generation {
-                self.network.set_end(
-                    host,
-                    peer,
-                    End {
-                        is_up: false,
-                        generation,
-                    },
-                );
-                self.step(host, Input::Peer { node, up: false });
-            }
-            return;
-        }
-        let is_current = self.hosts[peer].boot == peer_boot && self.hosts[peer].node.is_some();
-        if !is_current
-            || !self.knows(host, peer)
-            || !self.knows(peer, host)
-            || self.network.is_severed(host, peer)
-            || end.generation >= generation
-        {
-            return;
-        }
-        if end.is_up {
-            self.step(host, Input::Peer { node, up: false });
-        }
-        self.network.set_end(
-            host,
-            peer,
-            End {
-                is_up: true,
-                generation,
-            },
-        );
-        self.step(host, Input::Peer { node, up: true });
-    }
-
-    fn break_end(&mut self, host: usize, peer: usize) {
-        let end = self.network.end(host, peer);
-        if end.is_up {
-            let at = self.now_us + self.rng.log_between(500, 2_000_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, end.generation, false));
-        }
     }
 
     /// The process is gone: its clients and its peers' connections with it.

@@ -12,8 +12,10 @@ use torc_core::protocol::effect::Input;
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 use crate::world::data_centres::dc_of;
+use crate::world::events::Event;
 use crate::world::lifecycle::Death;
-use crate::world::{Event, Happening, Loss, World, handshakes};
+use crate::world::observations::{Happening, Loss};
+use crate::world::{World, handshakes};
 
 /// What a host is to its operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,192 +2,49 @@
 //! events in virtual time. Everything that happens follows from the seed.
 
 pub(crate) mod bandwidth;
-pub(crate) mod clients;
 pub(crate) mod clock;
 pub(crate) mod data_centres;
 pub(crate) mod disk;
-pub(crate) mod faults;
+pub(crate) mod events;
 pub(crate) mod handshakes;
+pub(crate) mod host;
 pub(crate) mod image;
 pub(crate) mod lifecycle;
+mod links;
 pub(crate) mod membership;
 pub(crate) mod network;
+pub(crate) mod observations;
+pub(crate) mod presence;
 mod previous_release;
 mod queue;
 pub(crate) mod sending;
 mod storing;
 pub(crate) mod trace;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torc_core::base::id::{NodeId, RequestId, Token};
+use torc_core::base::id::{NodeId, RequestId};
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Ring;
 use torc_core::model::bucket::{Catalog, Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
-use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{HintMemory, StoreError, StoreOp, StoreReply};
-use torc_core::node::Node;
-use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
+use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
+use torc_core::protocol::effect::{Effect, Input, Outbox};
 
 use crate::coverage::{self, Coverage, Situation};
 use crate::rng::Rng;
 use crate::setup::Setup;
-use crate::world::clients::Told;
-use crate::world::clock::Clock;
-use crate::world::disk::{Changed, Disk};
-use crate::world::handshakes::{Handshakes, Transport};
-use crate::world::image::{Image, Records};
+use crate::world::events::{Alarm, Event};
+use crate::world::handshakes::Handshakes;
+use crate::world::host::Host;
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
+use crate::world::observations::Happening;
 use crate::world::queue::Queue;
-use crate::world::sending::Parcel;
 use crate::world::trace::Trace;
-
-/// One machine.
-#[derive(Debug)]
-pub(crate) struct Host {
-    /// Of its node; 0 until it has joined.
-    pub id: NodeId,
-    /// What it is to its operator.
-    pub standing: Standing,
-    /// The running node.
-    pub node: Option<Node>,
-    /// Outlives the node.
-    pub disk: Disk,
-    pub clock: Clock,
-    /// How its process is configured. It counts only in runs with handshakes.
-    pub transport: Transport,
-    /// Its disk has been full at some time.
-    pub was_full: bool,
-    /// What its node has told it for its clients.
-    pub told: Told,
-    /// Counts starts: news for an earlier one is dropped.
-    pub boot: u32,
-    /// The process is paused; what comes in waits.
-    pub is_paused: bool,
-    /// No client is let in: it is being stopped.
-    pub is_closed: bool,
-    /// A node of another cluster gets the writes that are sent to it.
-    pub has_stranger: bool,
-    /// Its pulls and their replies name no rate, as those of release 0.3.0.
-    pub names_no_rates: bool,
-    /// The cluster group's messages reach it so much later, in microseconds.
-    pub hears_late_us: u64,
-    /// When the process was last paused, or started.
-    pub undisturbed_since_us: u64,
-    /// Its disk was replaced by an older copy, or lied.
-    pub has_old_disk: bool,
-    /// An old copy of its disk.
-    pub copy: Option<Image>,
-    /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
-    ring_awaited: u64,
-    inbox: VecDeque<Input>,
-    tick_at_us: u64,
-    requests: BTreeSet<RequestId>,
-}
-
-/// What a host knows of what it has lost.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Loss {
-    /// It rebuilds, or knows that a record is damaged.
-    Known,
-    /// Its disk had lied about syncs: of synced buckets it knows nothing.
-    Lied,
-    /// Its disk is an older copy: it knows nothing until a peer tells it.
-    Replaced,
-}
-
-/// Something that those outside a node can see, or that checkers must know.
-#[derive(Debug)]
-pub(crate) enum Happening {
-    /// A client's request is answered.
-    Replied(RequestId, Outcome),
-    /// The node that had a client's request is gone.
-    HungUp(RequestId),
-    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which
-    /// puts read first.
-    Asked(RecordKey, Arc<Record>),
-    /// A record changed in a store.
-    Applied(usize, Changed),
-    /// A host has stored a hint.
-    Kept(usize, Changed),
-    /// A record was removed from a store; this is what it was.
-    Removed(usize, RecordKey, Arc<Record>),
-    /// A host has dropped a hint.
-    Delivered(usize, HintMemory),
-    /// A host lost some of what it was believed to hold.
-    Lost {
-        host: usize,
-        /// What it was believed to hold.
-        before: Records,
-        /// Hints that it was believed to keep and has lost, as they were.
-        hints: Vec<RecordKey>,
-        /// What it knows of that.
-        loss: Loss,
-    },
-    /// A node's notice to its operator.
-    Noticed(usize, Notice),
-    /// The ring has changed.
-    Moved,
-}
-
-/// What waits in the queue.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// A message arrives.
-    Deliver(usize, NodeId, Parcel),
-    /// A message arrives for the boot that has made its link.
-    DeliverOnLink(usize, u32, NodeId, Parcel),
-    /// Some bytes of a message arrive on a slow link.
-    Arriving(usize, NodeId),
-    /// A node's deadline.
-    Tick(usize, u32),
-    /// A read reaches the store.
-    Read(usize, u32, Token, StoreOp),
-    /// The writer takes what was asked for.
-    Commit(usize, u32),
-    /// A sync is over.
-    Synced(usize, u32),
-    /// One end of a connection hears of it: host, its boot, peer, the peer's boot, generation, up.
-    Link(usize, u32, usize, u32, u32, bool),
-    /// A node ends, because it knows that it was removed.
-    Dismissed(usize),
-    /// A host starts.
-    Boot(usize, u32),
-    /// A paused host goes on.
-    Resume(usize, u32),
-    /// A stopping host looks whether it is drained; how often it has.
-    Drain(usize, u32, u32),
-    /// For whoever drives the world: clients, faults.
-    Outside(Alarm),
-}
-
-/// A timer of something outside the world.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Alarm {
-    /// A client, and which of its waits this is.
-    Client(usize, u64),
-    /// A Redis client, and which of its waits this is.
-    Redis(usize, u64),
-    /// The hot-key workload, and which of its waits this is.
-    HotKeyWorkload(u64),
-    /// A client that leaves its keys for good, and which of its waits this is.
-    Leaver(usize, u64),
-    /// Operators trigger tombstone GC.
-    Gc,
-    /// The ring changes.
-    Ring,
-    /// The operator and the planners look at the cluster.
-    Tend,
-    /// The next fault begins.
-    Fault,
-    /// A fault ends; which one.
-    Repair(usize),
-}
 
 #[derive(Debug)]
 pub(crate) struct World {
@@ -239,7 +96,7 @@ impl World {
         let catalog = Arc::new(Catalog::new(setup.buckets.iter().cloned()));
         let snapshot = founding(&setup);
         let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
-        let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| host(&setup, &mut rng)).collect();
+        let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| Host::new(&setup, &mut rng)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
             (host.id, host.standing) = (member.id, Standing::Wanted);
             let is_founder = member.id == NodeId(1);
@@ -573,38 +430,5 @@ impl World {
             }
         }
         self.outbox = out;
-    }
-}
-
-fn host(setup: &Setup, rng: &mut Rng) -> Host {
-    let skew = rng.below(setup.skew_ms_max + 1) as i64;
-    let drift = rng.below(2 * setup.drift_ppm_max + 1) as i64 - setup.drift_ppm_max as i64;
-    Host {
-        id: NodeId(0),
-        standing: Standing::Spare,
-        node: None,
-        disk: Disk::default(),
-        clock: Clock {
-            offset_ms: skew,
-            drift_ppm: drift,
-            origin_us: 0,
-            booted_us: 0,
-        },
-        transport: Transport::Plain,
-        was_full: false,
-        told: Told::default(),
-        boot: 0,
-        is_paused: false,
-        is_closed: false,
-        has_stranger: false,
-        names_no_rates: false,
-        hears_late_us: 0,
-        undisturbed_since_us: 0,
-        has_old_disk: false,
-        copy: None,
-        ring_awaited: 0,
-        inbox: VecDeque::new(),
-        tick_at_us: u64::MAX,
-        requests: BTreeSet::new(),
     }
 }

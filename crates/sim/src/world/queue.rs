@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-use crate::world::Event;
+use crate::world::events::Event;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {

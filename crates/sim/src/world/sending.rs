@@ -9,7 +9,8 @@ use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 
-use crate::world::{Event, World};
+use crate::world::World;
+use crate::world::events::Event;
 
 /// A message in flight, as it is or as bytes.
 #[derive(Clone, Debug)]

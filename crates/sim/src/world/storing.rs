@@ -9,8 +9,10 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Meta, StoreOp, StoreReply};
 use torc_core::protocol::effect::Input;
 
+use crate::world::World;
 use crate::world::disk::SyncMode;
-use crate::world::{Event, Happening, World};
+use crate::world::events::Event;
+use crate::world::observations::Happening;
 
 /// How often a full disk is tried again.
 const FULL_RETRY_US: u64 = 100_000;

@@ -1,7 +1,7 @@
 //! Tests with clients that send back altered versions of what nodes gave them. `cargo xtask mutants` shows that these
 //! scripts catch the bugs that such clients could exploit.
 
-use torc_sim::workloads::claims::check;
+use torc_sim::fuzzing::claims::check;
 
 #[test]
 fn no_client_and_no_peer_can_hurt_a_node_with_what_it_claims() {

@@ -1,6 +1,6 @@
 //! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
 
-use torc_sim::measure::calm::Calm;
+use torc_sim::fault_free::Calm;
 use torc_sim::measure::groups::{Client, steps_for_a_write};
 use torc_sim::measure::placements::{ChangeRequest, World};
 use torc_sim::measure::rate::one_by_one;

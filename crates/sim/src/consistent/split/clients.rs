@@ -7,21 +7,21 @@ use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::BUCKET;
-use crate::consistent::call::{Call, Fate, Shape};
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::history::call::{Call, Fate, Shape};
 use crate::consistent::split::history::entries_in;
-use crate::consistent::split::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use crate::consistent::split::queues::Queues;
 use crate::consistent::split::readers::Readers;
 use crate::consistent::split::renames::Renames;
 use crate::consistent::split::scans::Scans;
 use crate::consistent::split::tracker::Tracker;
 use crate::coverage;
+use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::setup::kinds::RunKind;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;

@@ -5,9 +5,9 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{JobBuilder, RedisReplies, Reply};
 
-use super::clients::TIMEOUT_MS;
 use crate::checkers::Violation;
-use crate::consistent::BUCKET;
+use crate::consistent::split::clients::TIMEOUT_MS;
+use crate::setup::consistent::BUCKET;
 use crate::world::World;
 
 /// `None` if nobody listens at that host.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use super::history::Versions;
-use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
+use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::split::history::Versions;
+use crate::languages::lists::{Script, Step};
 
 pub(super) struct Flushes<'a> {
     calls: &'a [Call],

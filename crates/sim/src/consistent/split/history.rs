@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::languages::lists::{Script, Step};
 
 /// By list: the calls that have appended to it, each with its revision.
 pub(super) type Versions = Vec<Vec<(usize, u64)>>;

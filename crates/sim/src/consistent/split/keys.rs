@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::history::Versions;
-use super::language::{LOOSE_FROM, token_of};
 use crate::checkers::Violation;
+use crate::consistent::split::history::Versions;
+use crate::languages::lists::{LOOSE_FROM, token_of};
 
-/// Judges the answer to [`Step::Keys`](super::language::Step::Keys): the bucket has the lists, the token of each, loose
+/// Judges the answer to `Step::Keys`: the bucket has the lists, the token of each, loose
 /// keys, and so many others. Gives the numbers of the loose keys.
 pub(super) fn check(answer: &[i64], versions: &Versions, others: usize) -> Result<BTreeSet<usize>, Violation> {
     let (loose, tokens): (BTreeSet<i64>, BTreeSet<i64>) = answer[1..].iter().partition(|key| **key >= LOOSE_FROM);

@@ -1,10 +1,10 @@
 //! Leases, in true time. None ends early, up to clock drift, whichever groups its transactions had. Tokens rise.
 //! Without faults none ends late either.
 
-use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::model::DRIFT_PPM_MAX;
+use crate::consistent::history::call::{Call, Fate};
+use crate::languages::lists::{Script, Step};
+use crate::setup::consistent::DRIFT_PPM_MAX;
 
 /// Without faults, a lease is free so many microseconds after its time. Groups' times stand still during handovers.
 const LATE_US_MAX: u64 = 1_000_000;

@@ -7,7 +7,6 @@ mod commands;
 mod flushes;
 mod history;
 mod keys;
-mod language;
 mod leases;
 mod pipelines;
 mod queues;
@@ -23,34 +22,24 @@ use std::collections::BTreeSet;
 
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
-use torc_txn::names::{Home, home_of};
-use torc_txn::slots::SlotRange;
 
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::run::Run;
+use crate::consistent::run::workload::{TRACKER, Workload};
 use crate::consistent::split::flushes::Flushes;
 use crate::consistent::split::history::Versions;
-use crate::consistent::split::language::Step;
 use crate::consistent::split::queues::{QUEUE_CLIENTS, QUEUES};
 use crate::consistent::split::renames::RENAMER;
 use crate::consistent::split::scans::SCANNER;
-use crate::consistent::tracker::TRACKER;
-use crate::consistent::workload::Workload;
-use crate::consistent::{Run, views};
+use crate::languages::lists::Step;
+use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
 use crate::world::World;
 
 pub(super) use self::clients::Clients;
-pub(crate) use self::language::Lists;
-pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 pub(super) use self::pipelines::Pipelines;
-
-/// How the names of heads, of a group's own record and of its ledger begin.
-pub(super) const HEADS: &[u8] = b"\0\x01H";
-pub(super) const GROUP: &[u8] = b"\0\0C";
-pub(super) const LEDGER: &[u8] = b"\0\0B";
 
 impl Workload for Clients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
@@ -209,32 +198,5 @@ impl Run<Clients> {
             Some(Fate::Ran(..)) => Ok(number),
             fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
         }
-    }
-}
-
-impl<W: Workload> Run<W> {
-    /// At rest no split is under way and nothing is locked.
-    pub(super) fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
-        let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
-        match all.find(|view| view.is_filling || view.locks > 0) {
-            Some(view) => Violation::new("rest", format!("{view:?} is still being split, or has locks")),
-            None => Ok(()),
-        }
-    }
-
-    /// Nor has a group a ledger, or records of other slots.
-    pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
-        self.check_unlocked(hosts)?;
-        let cluster = self.world.ring.cluster();
-        for (group, records) in self.records_at_rest()? {
-            // The pool may have stayed whole.
-            let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
-            let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
-            let mut names = records.keys();
-            if let Some(name) = names.find(|name| name.starts_with(LEDGER) || is_foreign(name)) {
-                return Violation::new("rest", format!("the group of {slots} still has {name:?}"));
-            }
-        }
-        Ok(())
     }
 }

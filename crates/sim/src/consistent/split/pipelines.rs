@@ -12,15 +12,16 @@ use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::EarlyReplies;
 use torc_redis::{Job, JobBuilder, RedisJob, Reply};
 
-use super::clients::TIMEOUT_MS;
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Shape};
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::workload::Workload;
-use crate::consistent::{BUCKET, Run};
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::history::call::{Call, Shape};
+use crate::consistent::run::Run;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_064;
 const CLIENTS: usize = 3;

@@ -7,13 +7,14 @@ use std::ops::RangeInclusive;
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
-use super::clients::TIMEOUT_MS;
-use super::commands::{reply_in, send, words_in};
 use crate::checkers::Violation;
+use crate::consistent::split::clients::TIMEOUT_MS;
+use crate::consistent::split::commands::{reply_in, send, words_in};
 use crate::coverage;
 use crate::rng::Rng;
 use crate::setup::Setup;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 /// Their numbers in alarms. The first is the producer.
 pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;

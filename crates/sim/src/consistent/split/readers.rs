@@ -12,17 +12,17 @@ use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Re
 use torc_txn::{Head, Name, Replies, names};
 
 use crate::checkers::Violation;
-use crate::consistent::BUCKET;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::feed::{COPIER, WATCHER};
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::run::workload::{COPIER, WATCHER};
 use crate::consistent::split::history::{Versions, entries_in};
-use crate::consistent::split::language::{length_in, list_key, token_of};
 use crate::coverage::{self, Situation};
+use crate::languages::lists::{length_in, list_key, token_of};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::setup::kinds::RunKind;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_046;
 /// Longer than any run.

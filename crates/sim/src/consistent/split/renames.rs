@@ -5,13 +5,14 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisReplies, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::plan::GroupPlan;
 use crate::consistent::split::commands::send;
-use crate::consistent::split::language::MOVING_LEASE_KEYS;
+use crate::languages::lists::MOVING_LEASE_KEYS;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
+use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 /// Its number in alarms.
 pub(super) const RENAMER: usize = usize::MAX - 7;

@@ -1,4 +1,4 @@
-//! What a [rescue](crate::consistent::rescue) must leave of a split bucket.
+//! What a [rescue](crate::consistent::run::rescue) must leave of a split bucket.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
 //! run. Else writes are lost and transactions torn. Each list must still have all that the last group had of it whose
@@ -13,15 +13,16 @@ use torc_txn::Head;
 use torc_txn::groups::slots_in;
 use torc_txn::slots::{SlotRange, slot_of};
 
-use super::clients::Clients;
-use super::history::Versions;
-use super::language::{Script, Step, length_in, list_key};
-use super::{HEADS, history, leases};
 use crate::checkers::Violation;
-use crate::consistent::Run;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::rescue::Remains;
+use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::record_names::HEADS;
+use crate::consistent::run::Run;
+use crate::consistent::run::rescue::Remains;
+use crate::consistent::split::clients::Clients;
+use crate::consistent::split::history::{self, Versions};
+use crate::consistent::split::leases;
 use crate::coverage::{Loss, Situation};
+use crate::languages::lists::{Script, Step, length_in, list_key};
 
 /// What a group's surviving log has of a list.
 #[derive(Clone, Copy)]

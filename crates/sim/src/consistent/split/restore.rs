@@ -10,15 +10,15 @@ use torc_core::protocol::effect::Input;
 use torc_txn::feed::{self, Loader, Mark, Refusal};
 use torc_txn::{Job, Replies};
 
-use super::clients::{Clients, TIMEOUT_MS};
-use super::flushes::Flushes;
-use super::history::{Versions, entries_in};
-use super::language::{Script, Step, answers_in};
-use super::readers::Copy;
-use super::{keys, language};
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::Run;
+use crate::consistent::split::clients::{Clients, TIMEOUT_MS};
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::{Versions, entries_in};
+use crate::consistent::split::keys;
+use crate::consistent::split::readers::Copy;
 use crate::coverage::Situation;
+use crate::languages::lists::{self, Script, Step, answers_in};
 use crate::world::lifecycle::Death;
 
 /// A step of the restore may fail so often. Each crash keeps its node down for a second at most.
@@ -109,7 +109,7 @@ impl Run<Clients> {
 
     fn run_step(&mut self, bucket: BucketId, step: Step, hosts: &[usize]) -> Result<Vec<i64>, Violation> {
         let script = Script {
-            number: language::NO_CALL,
+            number: lists::NO_CALL,
             steps: vec![step],
         };
         match answers_in(&self.call_until_answered(bucket, &script.job(), hosts)?) {

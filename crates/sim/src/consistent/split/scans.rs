@@ -6,14 +6,15 @@ use std::collections::BTreeSet;
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
-use super::commands::{reply_in, send, words_in};
-use super::history::Versions;
-use super::language::list_key;
 use crate::checkers::Violation;
-use crate::consistent::call::Call;
+use crate::consistent::history::call::Call;
+use crate::consistent::split::commands::{reply_in, send, words_in};
+use crate::consistent::split::history::Versions;
 use crate::coverage;
+use crate::languages::lists::list_key;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 /// Its number in alarms.
 pub(super) const SCANNER: usize = usize::MAX - 3;

@@ -4,13 +4,13 @@
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::raft::PATIENCE_MS;
 
-use super::history::{Applied, Versions, entries_in};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::split::history::{Applied, Versions, entries_in};
 use crate::coverage::Situation;
+use crate::faults::SLOW_PEER_US_MAX;
 use crate::setup::{FaultKind, Setup};
 use crate::world::World;
-use crate::world::faults::SLOW_PEER_US_MAX;
 
 /// For the drift of clocks, late turns, and the time until a follower is told.
 const SLACK_US: u64 = 300_000;

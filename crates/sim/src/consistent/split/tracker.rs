@@ -13,17 +13,18 @@ use torc_txn::ChangeCursor;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
 use crate::checkers::Violation;
-use crate::consistent::BUCKET;
-use crate::consistent::call::Call;
+use crate::consistent::history::call::Call;
+use crate::consistent::run::workload::TRACKER;
 use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::consistent::split::flushes::Flushes;
 use crate::consistent::split::history::{Applied, Versions};
-use crate::consistent::split::language::list_key;
-use crate::consistent::tracker::TRACKER;
 use crate::coverage;
+use crate::languages::lists::list_key;
 use crate::rng::Rng;
+use crate::setup::consistent::BUCKET;
 use crate::setup::kinds::RunKind;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_060;
 

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
 use torc_txn::names::STAMP;
 
-use super::Clients;
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::Run;
+use crate::consistent::split_tables::Clients;
 
 /// Longer than any run.
 pub(super) const KEPT_MS: u64 = 3_600_000;

@@ -10,15 +10,16 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Mark};
 use torc_txn::{Job, Replies};
 
-use super::Items;
-use super::backup::KEPT_MS;
-use super::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Shape};
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::history::call::{Call, Shape};
+use crate::consistent::split_tables::Items;
+use crate::consistent::split_tables::backup::KEPT_MS;
+use crate::consistent::split_tables::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
 use crate::coverage;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::GroupPlan;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_050;
 /// The server gives a change of a table longer, which would hide that one is aborted again and again.

@@ -16,15 +16,17 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::names::{Home, STAMP, home_of};
 use torc_txn::{Job, Replies};
 
-pub(super) use self::clients::Clients;
-use self::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
 use crate::checkers::Violation;
-use crate::consistent::call::Call;
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::workload::Workload;
-use crate::consistent::{Records, Run};
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::history::call::Call;
+use crate::consistent::run::Run;
+use crate::consistent::run::at_rest::Records;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split_tables::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
+use crate::setup::consistent::GroupPlan;
 use crate::world::World;
+
+pub(super) use self::clients::Clients;
 
 /// By key.
 type Items = BTreeMap<u64, Value>;

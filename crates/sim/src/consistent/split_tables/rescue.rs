@@ -1,4 +1,4 @@
-//! What a [rescue](crate::consistent::rescue) must leave of split tables.
+//! What a [rescue](crate::consistent::run::rescue) must leave of split tables.
 //!
 //! All groups must agree on the schemas. If the survivors had all that was committed, everything is checked as in any
 //! other run. Else the table must have each append that was acknowledged before the first lost entry, the index must
@@ -7,12 +7,12 @@
 
 use serde_json::json;
 
-use super::Clients;
-use super::requests::Request;
 use crate::checkers::Violation;
-use crate::consistent::Run;
-use crate::consistent::rescue::Remains;
-use crate::consistent::workload::Workload;
+use crate::consistent::run::Run;
+use crate::consistent::run::rescue::Remains;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split_tables::Clients;
+use crate::consistent::split_tables::requests::Request;
 use crate::coverage::{Loss, Situation};
 
 impl Run<Clients> {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::requests::key_of;
-use super::{Clients, Items};
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::Run;
+use crate::consistent::split_tables::requests::key_of;
+use crate::consistent::split_tables::{Clients, Items};
 
 impl Run<Clients> {
     pub(super) fn check_stream(&mut self, host: usize, arn: &Value, items: &Items) -> Result<(), Violation> {

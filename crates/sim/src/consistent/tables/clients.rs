@@ -10,14 +10,15 @@ use torc_core::model::outcome::{Certainty, Outcome};
 use torc_dynamodb::{Caller, Operation, Plan, Response};
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::call::{Call, Fate, Shape};
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::history::call::{Call, Fate, Shape};
 use crate::consistent::tables::draw::Draw;
-use crate::consistent::tables::journal;
 use crate::consistent::tables::request::{Answer, Request};
+use crate::languages::journal;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::GroupPlan;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 50;
 const TIMEOUT_MS: u32 = 5_000;

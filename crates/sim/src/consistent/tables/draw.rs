@@ -1,13 +1,13 @@
 //! What the clients of tables ask for. Most requests go to a few hot items; batches add others, so that a backfill or
 //! the deletion of a table takes several pages.
 
-use crate::consistent::plan::GroupPlan;
 use crate::consistent::tables::model::NOT_FOUND;
 use crate::consistent::tables::request::{
     Action, Answer, Condition, Index, Key, Query, Request, Source, TABLES, Write,
 };
 use crate::rng::Rng;
 use crate::setup::Setup;
+use crate::setup::consistent::GroupPlan;
 
 const STREAM: u64 = 51;
 /// Of a table, and of its global index.

@@ -3,24 +3,26 @@
 
 mod clients;
 mod draw;
-mod journal;
 mod model;
 mod replay;
 mod request;
 
+use request::{Answer, Index, Query, Request, Source, TABLES};
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::workload::Workload;
-use crate::consistent::{Run, order, shown};
+use crate::consistent::checkers::dirty_reads;
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::history::order;
+use crate::consistent::run::Run;
+use crate::consistent::run::workload::Workload;
+use crate::languages::journal;
+use crate::setup::consistent::GroupPlan;
 use crate::world::World;
+
 pub(crate) use clients::Clients;
-pub(crate) use journal::Journaling;
-use request::{Answer, Index, Query, Request, Source, TABLES};
 
 impl Workload for Clients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
@@ -48,7 +50,7 @@ impl Workload for Clients {
     ) -> Result<(), Violation> {
         let number = self.end(request, outcome, world)?;
         let (call, length) = (&self.calls[number], journal::length(&members.records.records));
-        shown::check_majority(call, members, &world.setup)?;
+        dirty_reads::check_majority(call, members, &world.setup)?;
         if matches!(call.fate, Fate::Ran(place, _) if place > length) {
             return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
         }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkers::Violation;
-use crate::consistent::call::Call;
-use crate::consistent::order::Turn;
+use crate::consistent::history::call::Call;
+use crate::consistent::history::order::Turn;
 use crate::consistent::tables::clients::{Attempt, Invocation};
 use crate::consistent::tables::model::{INVALID, Model};
 use crate::consistent::tables::request::{Answer, Index, Request};

@@ -1,0 +1,133 @@
+//! Workload of the cluster group. With every fault a change is proposed; most get lost, or come too late. Once faults
+//! have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision
+//! that it has exposed: it may have acted on it.
+
+use torc_core::base::features::UPKEEP;
+use torc_core::cluster::{Cluster, Command, Member};
+use torc_core::protocol::effect::Input;
+
+use crate::available::Run;
+use crate::checkers::Violation;
+use crate::setup::kinds::RunKind;
+use crate::world::membership::Standing;
+
+/// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
+const KNOWN_US_MAX: u64 = 60_000_000;
+/// An upgrade begins within so many seconds: by then the first dead records have waited for tombstone GC.
+const UPGRADE_START_S_MAX: u64 = 241;
+/// An address that nobody has asked for before.
+const LAST: &str = "last";
+
+impl Run {
+    /// Somebody wants a member to have another address.
+    pub(super) fn decide(&mut self) -> Result<(), Violation> {
+        let host = self.decisions_rng.index(self.world.hosts.len());
+        let address = self.decisions_rng.between(1, 9).to_string();
+        let member = self.decisions_rng.index(self.world.hosts.len());
+        // Elsewhere the operator has change requests, and these would make most of them stale.
+        if self.world.setup.ring.is_none() {
+            self.propose(host, member, |member| member.address = address.into());
+        }
+        self.remember()
+    }
+
+    /// In [`RunKind::Upgrading`]: proposes the feature `UPKEEP` for the next member that lacks it.
+    pub(super) fn upgrade_a_member(&mut self) {
+        let seed = self.world.setup.seed;
+        if self.world.setup.kind != RunKind::Upgrading || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
+            return;
+        }
+        let host = self.decisions_rng.index(self.world.hosts.len());
+        let next = |known: &Cluster| known.members().position(|(_, member)| member.features & UPKEEP == 0);
+        if let Some(member) = self.world.cluster_at(host).and_then(next) {
+            self.propose(host, member, |member| member.features |= UPKEEP);
+        }
+    }
+
+    /// A run about an upgrade that never had one would prove nothing. Those with the hot-key workload have neither
+    /// tombstone GC nor an upgrade. The nodes are asked, not the world's ring: that keeps the highest epoch ever seen,
+    /// and a lone node whose old disk is restored decides anew below it.
+    pub(super) fn check_upgraded(&self) -> Result<(), Violation> {
+        let is_upgrading = self.world.setup.kind == RunKind::Upgrading && self.world.setup.tombstone_gc.is_some();
+        let is_upgraded = |host| {
+            self.world
+                .cluster_at(host)
+                .is_some_and(|known| known.has_feature(UPKEEP))
+        };
+        if is_upgrading && !self.world.standing(Standing::Wanted).all(is_upgraded) {
+            return Violation::new("agreement", "the members were never upgraded".into());
+        }
+        Ok(())
+    }
+
+    fn remember(&mut self) -> Result<(), Violation> {
+        for host in 0..self.world.hosts.len() {
+            let Some(epoch) = self.world.cluster_at(host).map(Cluster::epoch) else {
+                continue;
+            };
+            let before = std::mem::replace(&mut self.decisions_known[host], epoch);
+            if epoch < before && !self.world.has_lost_disk {
+                let words = format!("host {host} knew the cluster of entry {before}, and now that of {epoch}");
+                return Violation::new("agreement", words);
+            }
+        }
+        Ok(())
+    }
+
+    fn propose(&mut self, host: usize, member: usize, change: impl FnOnce(&mut Member)) {
+        let Some(known) = self.world.cluster_at(host) else {
+            return;
+        };
+        let Some((id, member)) = known.members().nth(member) else {
+            return;
+        };
+        let mut member = member.clone();
+        change(&mut member);
+        let expected = known.epoch();
+        let command = Command::Describe { expected, id, member };
+        self.world.step(host, Input::Propose(Box::new(command)));
+    }
+
+    /// What each running node knows of the group, as text.
+    pub(super) fn groups(&self) -> Vec<String> {
+        let nodes = self.world.hosts.iter().filter_map(|host| host.node.as_ref());
+        nodes.map(|node| node.group().to_string()).collect()
+    }
+
+    /// Everybody comes to know the same. If the majority was lost, the operator has rescued the group. A disk that
+    /// is older than its node believed may have decided something else once more, which release 0.3.0 can't mend.
+    pub(super) fn agree(&mut self) -> Result<(), Violation> {
+        let give_up_us = self.world.now_us + KNOWN_US_MAX;
+        let hosts = self.world.hosts.len();
+        loop {
+            let drawn = self.decisions_rng.index(hosts);
+            let running = (drawn..hosts)
+                .chain(0..drawn)
+                .find(|host| self.world.cluster_at(*host).is_some());
+            self.propose(running.unwrap_or(drawn), 0, |member| member.address = LAST.into());
+            self.go_on_for(2_000_000)?;
+            let known: Vec<Option<&Cluster>> = self
+                .world
+                .standing(Standing::Wanted)
+                .map(|host| self.world.cluster_at(host))
+                .collect();
+            let is_decided =
+                |cluster: &Cluster| cluster.members().next().is_some_and(|first| *first.1.address == *LAST);
+            let are_equal = known.iter().all(|cluster| *cluster == known[0]);
+            if are_equal && known[0].is_some_and(is_decided) {
+                return Ok(());
+            }
+            if self.world.now_us < give_up_us {
+                continue;
+            }
+            let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
+            if has_old_disk && self.world.setup.ring.is_none() && !self.world.setup.has_upkeep {
+                return Ok(());
+            }
+            let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();
+            let groups = self.groups();
+            let words = format!("in the calm nodes know the cluster of entries {epochs:?}: {groups:#?}");
+            return Violation::new("agreement", words);
+        }
+    }
+}

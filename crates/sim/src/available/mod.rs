@@ -1,0 +1,303 @@
+//! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read
+//! at all replicas, and the checkers give their verdict.
+
+mod cluster_group;
+mod final_reads;
+mod observations;
+mod tombstone_gc;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use torc_core::base::id::RequestId;
+use torc_core::model::outcome::Outcome;
+use torc_core::protocol::work::Work;
+
+use crate::checkers::dots::Dots;
+use crate::checkers::quorums::StrictRead;
+use crate::checkers::reading_first::Stamps;
+use crate::checkers::{
+    Violation, bounds, clearing, convergence, durability, expiry, hints, liveness, moving, outcomes, request_ids,
+    resurrection, scrubbing,
+};
+use crate::faults::Faults;
+use crate::history::History;
+use crate::history::puts::Fate;
+use crate::history::reads::Shown;
+use crate::report::Report;
+use crate::rng::Rng;
+use crate::workloads::abandoned_keys::Leavers;
+use crate::workloads::hot_key::HotKeyWorkload;
+use crate::workloads::key_value::Clients;
+use crate::workloads::operator::Operator;
+use crate::workloads::redis::RedisClients;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
+use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
+
+/// A separate random stream, so that it shifts no other draws.
+const DECISIONS_STREAM: u64 = 33;
+/// A node trusts its clock again this long after its peers' clocks have come right, in microseconds.
+const CLOCKS_SETTLE_US: u64 = 45_000_000;
+/// How long anti-entropy is given to make replicas equal, in microseconds: rounds begin every five seconds.
+const HEAL_US_MAX: u64 = 60_000_000;
+/// How often that is checked, in microseconds.
+const ROUND_US: u64 = 1_000_000;
+/// Everything must be rebuilt, and have moved, this long after that, in microseconds.
+const REBUILD_US_MAX: u64 = 400_000_000;
+/// A run with more steps than this does not end.
+const STEPS_MAX: u64 = 3_000_000;
+
+/// Plays a run with available buckets. With `tells_trace`, the report has every key's puts as text.
+pub(crate) fn run(world: World, tells_trace: bool) -> Report {
+    let mut run = Run::new(world);
+    let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
+    let keys = if tells_trace { run.history.keys.len() } else { 0 };
+    let traces = (0..keys).map(|key| run.history.trace_of(key)).collect();
+    Report::of(&run.world, ended, traces)
+}
+
+/// A seed being run.
+struct Run {
+    world: World,
+    history: History,
+    clients: Clients,
+    redis: RedisClients,
+    hot_key: HotKeyWorkload,
+    leavers: Leavers,
+    faults: Faults,
+    dots: Dots,
+    stamps: Stamps,
+    operator: Operator,
+    decisions_rng: Rng,
+    /// The last entry of the cluster group that each host has shown to know.
+    decisions_known: Vec<u64>,
+    hostile_until_us: u64,
+    is_half_over: bool,
+    last_reply: Option<(RequestId, Outcome)>,
+}
+
+impl Run {
+    fn new(mut world: World) -> Self {
+        let history = History::new(&world);
+        let hostile_until_us = world.setup.hostile_us;
+        let faulty_us = world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
+        if let Some(plan) = &world.setup.tombstone_gc {
+            let at = plan.every_us;
+            world.schedule(at, Event::Outside(Alarm::Gc));
+        }
+        Self {
+            operator: Operator::new(&mut world, hostile_until_us + faulty_us),
+            decisions_rng: Rng::new(world.setup.seed, DECISIONS_STREAM),
+            decisions_known: vec![0; world.hosts.len()],
+            clients: Clients::new(&mut world, &history, hostile_until_us),
+            redis: RedisClients::new(&mut world, hostile_until_us),
+            hot_key: HotKeyWorkload::new(&mut world, hostile_until_us),
+            leavers: Leavers::new(&mut world, hostile_until_us),
+            faults: Faults::new(&mut world, hostile_until_us + faulty_us),
+            world,
+            history,
+            dots: Dots::default(),
+            stamps: Stamps::default(),
+            hostile_until_us,
+            is_half_over: false,
+            last_reply: None,
+        }
+    }
+
+    fn play(&mut self) -> Result<(), Violation> {
+        self.go_on_until(self.hostile_until_us)?;
+        if self.world.setup.compares_late {
+            (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
+        }
+        // Clients rest, with an occasional fault, for as long as tombstone GC takes.
+        let faulty_us = self.world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
+        self.go_on_for(faulty_us)?;
+        self.calm()?;
+        self.agree()?;
+        self.heal_unread()?;
+        if self.world.setup.tombstone_gc.is_some() {
+            self.gc_in_calm()?;
+        }
+        self.rest()?;
+        self.check_upgraded()?;
+        self.scrub_everything()?;
+        let shown = self.read_everything()?;
+        self.judge(&shown)?;
+        self.list_everything(&shown)
+    }
+
+    /// Nobody touches anything for minutes: what comes back by itself has the time for it.
+    fn rest(&mut self) -> Result<(), Violation> {
+        self.go_on_for(self.world.setup.rest_us)?;
+        self.become_whole()?;
+        self.heal_unread()
+    }
+
+    /// Runs the world until a time.
+    fn go_on_until(&mut self, until_us: u64) -> Result<(), Violation> {
+        while let Some(alarm) = self.world.advance(until_us) {
+            match alarm {
+                None => {}
+                Some(Alarm::Client(client, wait)) => {
+                    self.clients
+                        .on_alarm(client, wait, &mut self.history, &mut self.world)?;
+                }
+                Some(Alarm::Redis(client, wait)) => {
+                    self.redis.on_alarm(client, wait, &mut self.history, &mut self.world)?
+                }
+                Some(Alarm::HotKeyWorkload(turn)) => self.hot_key.on_alarm(turn, &mut self.world)?,
+                Some(Alarm::Leaver(client, wait)) => {
+                    self.leavers
+                        .on_alarm(client, wait, &mut self.history, &mut self.world)?
+                }
+                Some(Alarm::Fault) => {
+                    self.decide()?;
+                    self.faults.strike(&self.history, &mut self.world);
+                }
+                Some(Alarm::Gc) => self.look_for_dead(),
+                Some(Alarm::Ring) => self.operator.change_ring(&mut self.world),
+                Some(Alarm::Tend) => self.operator.tend(&mut self.world),
+                Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
+            }
+            self.look()?;
+            if self.world.trace.steps() > STEPS_MAX {
+                return Violation::new("bounds", format!("the run has taken {STEPS_MAX} steps and goes on"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Faults stop, everybody is started, the cluster comes to rest.
+    fn calm(&mut self) -> Result<(), Violation> {
+        self.faults.stop(&mut self.world);
+        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
+        for host in 0..self.world.hosts.len() {
+            self.world.pause_work(host, Work::Hints, false);
+        }
+        self.look()?;
+        let late_us = self.world.setup.network.tail_us_max.max(CLOCKS_SETTLE_US);
+        let tail_is_used = self.world.setup.network.tail > 0;
+        let rest_us = if tail_is_used { late_us } else { CLOCKS_SETTLE_US };
+        // Whoever was being stopped or was down has come back by now.
+        self.go_on_for(15_000_000)?;
+        self.world.dial();
+        self.go_on_for(rest_us)?;
+        self.become_whole()
+    }
+
+    /// Waits until everybody is ready and every client has its answer.
+    fn become_whole(&mut self) -> Result<(), Violation> {
+        let give_up_us = self.world.now_us + REBUILD_US_MAX;
+        while !self.is_whole() {
+            if self.world.now_us > give_up_us {
+                return Violation::new("availability", self.why_not_whole());
+            }
+            self.restart_failed();
+            self.go_on_for(1_000_000)?;
+        }
+        Ok(())
+    }
+
+    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+        self.go_on_until(self.world.now_us + us)
+    }
+
+    /// All replicas come to hold the same without anybody reading a key: anti-entropy alone must see to that.
+    fn heal_unread(&mut self) -> Result<(), Violation> {
+        let give_up_us = self.world.now_us + HEAL_US_MAX;
+        loop {
+            self.go_on_for(ROUND_US)?;
+            self.become_whole()?;
+            match hints::check_rest(&self.world).and_then(|()| convergence::check(&self.world)) {
+                Err(found) if self.world.now_us >= give_up_us => {
+                    return Violation::new("healing", format!("without any read {}", found.what));
+                }
+                Err(_) => {}
+                Ok(()) => return Ok(()),
+            }
+        }
+    }
+
+    /// Everybody reads all that it has on disk. In half of the runs nobody asks for it: then reads alone must repair.
+    fn scrub_everything(&mut self) -> Result<(), Violation> {
+        if self.world.setup.seed.is_multiple_of(2) {
+            return Ok(());
+        }
+        for host in 0..self.world.hosts.len() {
+            self.world.scrub(host);
+        }
+        self.go_on_for(20_000_000)?;
+        self.become_whole()?;
+        scrubbing::check(&self.world)
+    }
+
+    /// A store that failed while the faults were ending: its operator restarts the node.
+    fn restart_failed(&mut self) {
+        for host in 0..self.world.hosts.len() {
+            if self.world.hosts[host].disk.is_out_of_service {
+                self.world.kill(host, Death::Process, 50_000);
+            }
+        }
+    }
+
+    fn is_whole(&self) -> bool {
+        self.clients.are_done()
+            && self.redis.are_done()
+            && self.hot_key.is_done()
+            && self.leavers.are_done()
+            && moving::unrest(&self.world).is_none()
+            && self.world.standing(Standing::Wanted).all(|host| {
+                self.world.hosts[host]
+                    .node
+                    .as_ref()
+                    .is_some_and(|node| node.readiness().is_ok())
+            })
+    }
+
+    fn why_not_whole(&self) -> String {
+        let mut words = String::from("the cluster does not come to rest:");
+        for index in self.world.standing(Standing::Wanted) {
+            let why = self.world.hosts[index]
+                .node
+                .as_ref()
+                .map_or_else(|| Err("is down".to_owned()), |node| node.readiness());
+            if let Err(why) = why {
+                words.push_str(&format!(" host {index}: {why};"));
+            }
+        }
+        words.extend(moving::unrest(&self.world));
+        words.push_str(&format!("; the group: {:?}", self.groups()));
+        words
+    }
+
+    fn judge(&mut self, shown: &[Shown]) -> Result<(), Violation> {
+        bounds::check_rest(&self.world)?;
+        liveness::check_rest(&self.world)?;
+        hints::check_rest(&self.world)?;
+        convergence::check_repaired(&self.history, &self.world)?;
+        let n = self.world.setup.copies(&self.world.setup.buckets[1]);
+        for (key, shown) in shown.iter().enumerate() {
+            let read = StrictRead {
+                started_us: self.world.now_us,
+                ended_us: self.world.now_us,
+                r: n,
+                shown: shown.clone(),
+            };
+            clearing::check_read(&self.history, key, &read)?;
+            outcomes::check(&self.history, key, shown)?;
+            expiry::check(&self.history, key, shown, &self.world)?;
+            durability::check(&self.history, key, shown, self.world.now_us)?;
+            resurrection::check(&self.history, key, shown)?;
+            request_ids::check_end(&self.history, key, shown)?;
+        }
+        for id in 0..self.history.puts.len() {
+            request_ids::check_once(&self.history, id)?;
+            if self.history.puts[id].fate == Fate::Pending {
+                return Violation::new("bounds", format!("put {id} was never answered"));
+            }
+            self.world.trace.fold(self.history.puts[id].fate as u64);
+        }
+        Ok(())
+    }
+}

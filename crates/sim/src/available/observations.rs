@@ -1,0 +1,153 @@
+//! Hands what the world has observed to the clients, the history and the checkers, after every event.
+
+use std::sync::Arc;
+
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::node::Node;
+use torc_core::protocol::effect::Notice;
+
+use crate::available::Run;
+use crate::checkers::forgetting::{self, Forgot};
+use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
+use crate::world::disk::Changed;
+use crate::world::image::Records;
+use crate::world::observations::{Happening, Loss};
+
+impl Run {
+    /// Checks what the last event brought about.
+    pub(super) fn look(&mut self) -> Result<(), Violation> {
+        while !self.world.happenings.is_empty() {
+            for happening in std::mem::take(&mut self.world.happenings) {
+                self.on_happening(happening)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_happening(&mut self, happening: Happening) -> Result<(), Violation> {
+        match happening {
+            Happening::Replied(request, outcome) => {
+                if let Some(judged) = self
+                    .redis
+                    .on_reply(request, &outcome, &mut self.history, &mut self.world)
+                {
+                    return judged;
+                }
+                if let Some(judged) = self.hot_key.on_reply(request, &outcome, &mut self.world) {
+                    return judged;
+                }
+                if let Some(judged) = self
+                    .leavers
+                    .on_reply(request, &outcome, &mut self.history, &mut self.world)
+                {
+                    return judged;
+                }
+                self.last_reply = Some((request, outcome.clone()));
+                self.clients
+                    .on_reply(request, outcome, &mut self.history, &mut self.world)
+            }
+            Happening::HungUp(request) => {
+                self.redis.on_hung_up(request, &mut self.history, &mut self.world);
+                self.hot_key.on_hung_up(request, &mut self.world);
+                self.leavers.on_hung_up(request, &mut self.history, &mut self.world);
+                self.clients.on_hung_up(request, &mut self.history, &mut self.world);
+                Ok(())
+            }
+            Happening::Asked(name, record) => self.stamps.check(&mut self.history, &name, &record, &self.world),
+            Happening::Applied(host, changed) | Happening::Kept(host, changed) => {
+                self.history.learn(&changed);
+                self.dots.check(&changed)?;
+                self.hot_key.on_applied(&changed);
+                causality::check(&self.history, host, &changed, &self.world)?;
+                let forgot = forgetting::check(&self.history, host, &changed, &self.world)?;
+                self.on_forgotten(forgot, host, &changed);
+                Ok(())
+            }
+            Happening::Removed(host, name, record) => self.on_removed(host, name, record),
+            Happening::Delivered(host, hint) => {
+                hints::check_delivered(&self.history, host, &hint, &self.world)?;
+                self.history.on_hint_gone(&hint.key, &self.world);
+                if let Some(key) = self.history.key_of(&hint.key)
+                    && self.world.is_removed(self.world.index_of(hint.replica))
+                {
+                    self.history.keys[key].handed_over.push((host, hint.record));
+                }
+                Ok(())
+            }
+            Happening::Lost {
+                host,
+                before,
+                hints,
+                loss,
+            } => {
+                for (name, record) in &before {
+                    if self.world.believed(host, name) != Some(record) {
+                        self.redis.on_lost(name);
+                        self.hot_key.on_lost(name, &mut self.world);
+                    }
+                }
+                self.history.on_lost(host, &before, loss, &self.world);
+                self.history.on_hints_lost(&hints, &self.world);
+                Ok(())
+            }
+            Happening::Moved => {
+                for key in 0..self.history.keys.len() {
+                    if self.history.follow(key, &self.world) {
+                        moving::check(&self.history, key, &self.world)?;
+                    }
+                }
+                Ok(())
+            }
+            Happening::Noticed(host, notice) => {
+                damage::check(host, &notice, &self.world)?;
+                if let Notice::ContextPruned { key, dropped } = notice {
+                    self.history.on_pruned(host, &key, &dropped);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn on_removed(&mut self, host: usize, name: RecordKey, record: Arc<Record>) -> Result<(), Violation> {
+        let (this, place) = (&self.world.hosts[host], self.world.ring.partitions().place_of(&name));
+        let is_clearing = this.disk.is_clearing(place);
+        if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
+            // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
+            self.redis.on_lost(&name);
+            self.hot_key.on_lost(&name, &mut self.world);
+            let before = Records::from([(name, record)]);
+            self.history.on_lost(host, &before, Loss::Known, &self.world);
+            return Ok(());
+        }
+        // A node that reads don't ask may clean up: it has left, or restarts its transfer.
+        if is_clearing
+            && self
+                .world
+                .ring
+                .replicas(place)
+                .iter()
+                .all(|replica| replica.node != this.id)
+        {
+            if let Some(key) = self.history.key_of(&name) {
+                self.history.keys[key].cleared_out.push((self.world.now_us, record));
+            }
+            return Ok(());
+        }
+        self.history.on_collected(&name, &record);
+        tombstone_gc::check_removed(&self.history, host, &name, &record, &self.world)
+    }
+
+    fn on_forgotten(&mut self, forgot: Forgot, host: usize, changed: &Changed) {
+        let now_us = self.world.now_us;
+        let trace = &mut self.world.trace;
+        match forgot {
+            Forgot::Nothing => {}
+            Forgot::Pruned => trace.event(now_us, host, || format!("prunes {:?}", changed.key)),
+            Forgot::Folded => {
+                trace.event(now_us, host, || format!("folds {:?}", changed.key));
+                self.history.on_folded(changed);
+            }
+        }
+    }
+}

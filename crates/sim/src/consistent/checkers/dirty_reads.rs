@@ -1,0 +1,54 @@
+//! Check against dirty reads: an answer needs a majority unless it may be stale, and shows only what is committed when
+//! it is given. Clients would notice a violation only if the leader failed just then.
+
+use torc_redis::{Memory, Reply};
+
+use crate::checkers::Violation;
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::history::call::{Call, Fate, JOURNAL, Shape};
+use crate::setup::Setup;
+
+/// Judges a call that has just ended.
+pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> Result<(), Violation> {
+    if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
+        return Ok(());
+    }
+    let needs_majority = setup.keeps_three_voters() && !matches!(call.shape, Shape::Stale);
+    if needs_majority && call.ended_us - call.began_us < 2 * setup.network.delay_us.0 {
+        return Violation::new(
+            "acknowledged",
+            format!("no other voter can have been asked so quickly: {call}"),
+        );
+    }
+    if !call.is_read() && members.commits_us.last().copied().unwrap_or(0) < call.began_us {
+        return Violation::new(
+            "acknowledged",
+            format!("its answer is in no entry, so a repeat would run: {call}"),
+        );
+    }
+    Ok(())
+}
+
+/// Judges a call in the language of Redis that has just ended.
+pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
+    let (Fate::Ran(place, answers), true) = (&call.fate, call.is_read()) else {
+        return Ok(());
+    };
+    committed.change_leader();
+    // No key has expired at this time.
+    committed.moment.time_ms = 0;
+    let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {
+        panic!("the journal is a list")
+    };
+    if *place > length as usize {
+        return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
+    }
+    let mut absent = call.orders.iter().zip(answers).filter(|pair| pair.1.is_empty());
+    if *place == length as usize && absent.any(|pair| committed.run(&["EXISTS", &pair.0.key]) != Reply::Integer(0)) {
+        return Violation::new(
+            "durable reads",
+            format!("a key is absent, and no deletion is committed: {call}"),
+        );
+    }
+    Ok(())
+}

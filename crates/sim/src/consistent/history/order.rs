@@ -1,0 +1,90 @@
+//! Linearizability check, the order: the journal must fit what clients saw. An acknowledged write is in it once, at the
+//! position that its answer named; a refused one is not in it; and a call that ended before another began comes before
+//! it.
+
+use std::collections::BTreeSet;
+
+use crate::checkers::Violation;
+use crate::consistent::history::call::{Call, Fate, Shape};
+
+/// The time during which the journal had one length.
+#[derive(Default)]
+pub(crate) struct Turn<'a> {
+    /// The call that began the turn, and what it added to the journal. The first turn has none.
+    pub write: Option<(&'a Call, i64)>,
+    pub reads: Vec<&'a Call>,
+    /// They may have begun after the turn had ended.
+    pub stale_reads: Vec<&'a Call>,
+}
+
+impl<'a> Turn<'a> {
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &'a Call> {
+        self.write
+            .map(|write| write.0)
+            .into_iter()
+            .chain(self.reads.iter().copied())
+    }
+}
+
+/// Gives every call that ran its turn.
+pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'a>>, Violation> {
+    let mut turns = vec![Turn::default()];
+    let mut ran = BTreeSet::new();
+    let mut silent_pops = calls
+        .iter()
+        .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == Fate::Unknown);
+    for &item in journal {
+        let call = match usize::try_from(item) {
+            Ok(number) => calls.get(number),
+            Err(_) => calls
+                .iter()
+                .find(|call| call.fate == Fate::Popped(item))
+                .or_else(|| silent_pops.next()),
+        };
+        let Some(call) = call else {
+            return Violation::new("once", format!("{item} was popped for no client"));
+        };
+        if !ran.insert(call.number) {
+            return Violation::new("once", format!("it ran twice: {call}"));
+        }
+        if matches!(call.fate, Fate::NotApplied | Fate::Nil) {
+            return Violation::new("outcomes", format!("it was refused, and ran: {call}"));
+        }
+        turns.push(Turn {
+            write: Some((call, item)),
+            ..Turn::default()
+        });
+    }
+    for call in calls {
+        let is_kept = match call.fate {
+            Fate::Ran(place, _) if matches!(call.shape, Shape::Stale) => {
+                turns.get_mut(place).map(|turn| turn.stale_reads.push(call)).is_some()
+            }
+            Fate::Ran(place, _) if call.is_read() => turns.get_mut(place).map(|turn| turn.reads.push(call)).is_some(),
+            Fate::Ran(place, _) => journal.get(place - 1) == Some(&(call.number as i64)),
+            Fate::Popped(_) => ran.contains(&call.number),
+            Fate::Unknown | Fate::NotApplied | Fate::Nil => true,
+        };
+        if !is_kept {
+            return Violation::new("durability", format!("the journal lacks what was answered: {call}"));
+        }
+    }
+    check_times(&turns)?;
+    Ok(turns)
+}
+
+fn check_times(turns: &[Turn]) -> Result<(), Violation> {
+    let mut latest: Option<&Call> = None;
+    for turn in turns {
+        // The reads of one turn have no order among themselves.
+        for calls in [turn.write.map(|write| write.0).as_slice(), &turn.reads] {
+            if let Some(latest) = latest
+                && let Some(call) = calls.iter().find(|call| call.ended_us < latest.began_us)
+            {
+                return Violation::new("real time", format!("{latest} took effect before {call}"));
+            }
+            latest = calls.iter().copied().chain(latest).max_by_key(|call| call.began_us);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! The sequential reference model: what a single Redis server does with one key. It shares no code with the commands
+//! that it checks.
+//!
+//! All values are numbers, and an answer is a list of them: nil is the empty list, and OK is 1.
+
+use std::fmt;
+
+use crate::setup::consistent::DRIFT_PPM_MAX;
+
+/// One command on one key.
+#[derive(Clone, Debug)]
+pub(crate) struct Order {
+    /// Its words. `K` stands for the key, and `A` and `B` for the numbers.
+    pub form: &'static str,
+    pub key: String,
+    pub numbers: [i64; 2],
+}
+
+impl Order {
+    pub(crate) fn new(form: &'static str, key: &str, a: i64, b: i64) -> Self {
+        Self {
+            form,
+            key: key.to_owned(),
+            numbers: [a, b],
+        }
+    }
+
+    pub(crate) fn words(&self) -> Vec<String> {
+        let fill = |word| match word {
+            "K" => self.key.clone(),
+            "A" => self.numbers[0].to_string(),
+            "B" => self.numbers[1].to_string(),
+            word => word.to_owned(),
+        };
+        self.form.split(' ').map(fill).collect()
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.words().join(" "))
+    }
+}
+
+pub(crate) const LOCK: &str = "TORC.LOCK K B A";
+pub(crate) const RENEW: &str = "TORC.RENEW K A B";
+pub(crate) const UNLOCK: &str = "TORC.UNLOCK K A";
+
+/// A kind of key: the beginning of its names, the command that reads all of it, and those that write.
+pub(crate) type Kind = (&'static str, &'static str, &'static [&'static str]);
+
+/// `A` is a value, a member, an owner or a token. `B` is a ttl in milliseconds.
+pub(crate) const KINDS: [Kind; 6] = [
+    (
+        "register",
+        "GET K",
+        &[
+            "SET K A",
+            "SET K A NX",
+            "SET K A XX",
+            "SET K A NX PX B",
+            "GETDEL K",
+            "PERSIST K",
+        ],
+    ),
+    ("counter", "GET K", &["INCRBY K A"]),
+    ("list", "LRANGE K 0 -1", &["RPUSH K A", "LPUSH K A", "LPOP K"]),
+    (
+        "set",
+        "SMEMBERS K",
+        &["SADD K A", "SADD K A", "SADD K A", "SREM K A", "PEXPIRE K B", "DEL K"],
+    ),
+    (
+        "sorted",
+        "ZRANGE K 0 -1",
+        &[
+            "ZADD K A A",
+            "ZADD K A A",
+            "ZADD K A A",
+            "ZREM K A",
+            "ZPOPMIN K",
+            "DEL K",
+        ],
+    ),
+    ("lock", "GET K", &[LOCK, LOCK, LOCK, LOCK, RENEW, UNLOCK]),
+];
+
+/// One state of a key.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Key {
+    /// The value or the elements; none if the key is absent.
+    pub items: Vec<i64>,
+    /// It may expire from this true time on.
+    pub expires_us: Option<u64>,
+    /// Of a lock, unless the answer was lost.
+    token: Option<i64>,
+}
+
+impl Key {
+    /// Runs a command that was sent at `began_us`. The server chooses tokens: `token` is the one that the client was
+    /// given.
+    pub(crate) fn run(&mut self, order: &Order, began_us: u64, token: Option<i64>) -> Vec<i64> {
+        let [a, ttl_ms] = order.numbers;
+        let ttl = Some(began_us + ttl_ms as u64 * 1_000_000_000 / (1_000_000 + DRIFT_PPM_MAX));
+        let first = self.items.first().copied();
+        let flag = |is_so| vec![i64::from(is_so)];
+        let answer = match order.form {
+            "GET K" | "LRANGE K 0 -1" | "SMEMBERS K" | "ZRANGE K 0 -1" => self.items.clone(),
+            "SET K A NX" | "SET K A NX PX B" if first.is_some() => vec![],
+            "SET K A XX" | "LPOP K" | "ZPOPMIN K" if first.is_none() => vec![],
+            "SET K A" | "SET K A NX" | "SET K A XX" => self.set(a, None, None),
+            "SET K A NX PX B" => self.set(a, ttl, None),
+            LOCK if first.is_some_and(|owner| owner != a) => vec![],
+            LOCK => self.set(a, ttl, token),
+            RENEW | UNLOCK if self.token != Some(a) => flag(false),
+            "GETDEL K" => std::mem::take(&mut self.items),
+            "DEL K" | UNLOCK => flag(self.items.drain(..).count() > 0),
+            "PERSIST K" => flag(self.expires_us.take().is_some()),
+            "PEXPIRE K B" | RENEW => {
+                self.expires_us = ttl;
+                flag(first.is_some())
+            }
+            "INCRBY K A" => {
+                self.items = vec![first.unwrap_or(0) + a];
+                self.items.clone()
+            }
+            "LPUSH K A" => self.push(0, a),
+            "RPUSH K A" => self.push(self.items.len(), a),
+            "LPOP K" => vec![self.items.remove(0)],
+            "ZPOPMIN K" => vec![self.items.remove(0); 2],
+            "SADD K A" | "ZADD K A A" => flag(self.items.binary_search(&a).map_err(|at| self.push(at, a)).is_err()),
+            "SREM K A" | "ZREM K A" => flag(self.items.binary_search(&a).map(|at| self.items.remove(at)).is_ok()),
+            form => unreachable!("no client sends {form}"),
+        };
+        if self.items.is_empty() {
+            *self = Self::default();
+        }
+        answer
+    }
+
+    fn set(&mut self, value: i64, expires_us: Option<u64>, token: Option<i64>) -> Vec<i64> {
+        *self = Self {
+            items: vec![value],
+            expires_us,
+            token,
+        };
+        vec![token.unwrap_or(1)]
+    }
+
+    fn push(&mut self, at: usize, element: i64) -> Vec<i64> {
+        self.items.insert(at, element);
+        vec![self.items.len() as i64]
+    }
+}

@@ -1,0 +1,190 @@
+//! Runs in which two nodes are lost for good, mostly during a split. The operator rescues the cluster group, and each
+//! group that has lost its majority. Then the cluster must come to rest, and the workload judges what is left.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_core::base::id::GroupId;
+use torc_core::consistent::{Rescue, records};
+use torc_core::protocol::effect::Input;
+use torc_core::raft::{Content, Entry};
+use torc_txn::groups::slots_in;
+use torc_txn::names::{Home, home_of};
+
+use crate::checkers::{Violation, bounds, moving};
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::run::{REST_US_MAX, Run};
+use crate::consistent::views::{view, views};
+use crate::coverage::{Event, Loss, Situation};
+use crate::world::membership::Standing;
+
+/// The nodes have answered an operator's questions after so many microseconds.
+const CENSUS_US: u64 = 500_000;
+
+/// What the survivors have.
+pub(crate) struct Remains {
+    /// When the first entry was committed that none of them has, in microseconds; `u64::MAX` if there is none.
+    pub intact_until_us: u64,
+    /// A lost entry has changed a record that all groups have.
+    pub lacks_shared: bool,
+    /// The era of each group that was founded when the nodes were lost.
+    pub eras: BTreeMap<GroupId, u64>,
+    /// The log that each rescued group has kept.
+    pub kept: BTreeMap<GroupId, Vec<Entry>>,
+    /// The rescued groups that had no survivor that was caught up. The operator was told so.
+    pub incomplete: BTreeSet<GroupId>,
+}
+
+impl Remains {
+    pub(crate) fn loss(&self) -> Loss {
+        if !self.incomplete.is_empty() {
+            Loss::Records
+        } else if self.intact_until_us < u64::MAX {
+            Loss::LatestWrites
+        } else {
+            Loss::Nothing
+        }
+    }
+}
+
+/// Judges a rescued cluster whose hosts are at rest. It fails with the property `rest` or `expiry` if it is too early.
+pub(crate) type Judge<W> = fn(&mut Run<W>, &[usize], &Remains) -> Result<(), Violation>;
+
+impl<W: Workload> Run<W> {
+    pub(crate) fn play_rescue(&mut self, judge: Judge<W>) -> Result<(), Violation> {
+        let (hostile_us, count) = (self.world.setup.hostile_us, self.world.hosts.len());
+        let first = self.rng.index(count);
+        let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
+        let soonest_us = self.rng.below(hostile_us / 2);
+        self.go_on_for(soonest_us)?;
+        // It misses whole splits, and comes back when the others have gone.
+        let absence_us = u64::from(self.rng.percent(40)) * self.rng.below(hostile_us / 2);
+        if absence_us > 0 {
+            self.world.pause(survivor, hostile_us);
+            self.go_on_for(absence_us)?;
+        }
+        while self.world.ring.cluster().splits().next().is_none() && self.world.now_us < hostile_us {
+            self.go_on_for(10_000)?;
+        }
+        if self.world.setup.seed % 4 == 2 {
+            self.miss_child(survivor)?;
+        }
+        let into_split_us = self.rng.below(1_500_000);
+        self.go_on_for(into_split_us)?;
+        let mut remains = self.lose(lost);
+        let give_up_us = self.world.now_us + REST_US_MAX;
+        loop {
+            self.rescue_groups(&mut remains)?;
+            match self.judge_rescued(&remains, judge) {
+                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
+                verdict => return verdict,
+            }
+        }
+    }
+
+    /// The survivor helps to found the child of a split, and then hears only of the parent until the split is over. So
+    /// the rescue needs the parent's copy.
+    fn miss_child(&mut self, survivor: usize) -> Result<(), Violation> {
+        let Some((_, child, _)) = self.world.ring.cluster().splits().next() else {
+            return Ok(());
+        };
+        let (hostile_us, is_split) = (self.world.setup.hostile_us, |(_, other, _)| other == child);
+        while self.world.ring.cluster().splits().any(is_split) && self.world.now_us < hostile_us {
+            if self.world.ring.cluster().descriptor(child).is_some() {
+                self.world.network.group_cuts.insert((survivor, child), u64::MAX);
+            }
+            self.go_on_for(2_000)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the faults and the calls too.
+    fn lose(&mut self, lost: [usize; 2]) -> Remains {
+        (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
+        lost.into_iter().for_each(|host| self.world.destroy(host));
+        self.world.split_meets(Event::Rescue);
+        let survivors = Vec::from_iter(self.world.standing(Standing::Wanted));
+        let kept = |members: &Members| {
+            let copies = (survivors.iter()).filter_map(|host| view(*host, members.group(), &self.world)?.copy);
+            let committed = copies.filter(|copy| copy.is_caught_up).map(|copy| copy.committed);
+            committed.max().unwrap_or(0) as usize
+        };
+        let first_loss_us = |members: &Members| members.commits_us.get(kept(members)).copied();
+        let lacks_shared = self.groups().any(|members| {
+            let has_slots = members.group() == self.members.group();
+            changes_shared_records(members, kept(members), has_slots)
+        });
+        let cluster = self.world.ring.cluster();
+        let era_of = |group| Some((group, cluster.descriptor(group)?.era));
+        let remains = Remains {
+            intact_until_us: self.groups().filter_map(first_loss_us).min().unwrap_or(u64::MAX),
+            lacks_shared,
+            eras: cluster.founded().filter_map(era_of).collect(),
+            kept: BTreeMap::new(),
+            incomplete: BTreeSet::new(),
+        };
+        self.world.network.group_cuts.clear();
+        self.stop_faults();
+        remains
+    }
+
+    /// As `torc cluster rescue` does at some node. The operator of all runs sees to the cluster group.
+    fn rescue_groups(&mut self, remains: &mut Remains) -> Result<(), Violation> {
+        let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
+        self.world.dial();
+        self.world.step(host, Input::LookAtGroups);
+        self.go_on_for(CENSUS_US)?;
+        // As the docs say, the lost nodes are removed first.
+        let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
+        for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
+            let node = self.world.hosts[host].node.as_ref();
+            if let Some(Ok(rescue)) = node.map(|node| node.bucket_rescue(group.id)) {
+                remains
+                    .kept
+                    .entry(group.id)
+                    .or_insert_with(|| self.log_of(group.id, &rescue));
+                // An empty replica is mended by another split.
+                remains
+                    .incomplete
+                    .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));
+                self.world.step(host, Input::Propose(Box::new(rescue.command)));
+            }
+        }
+        self.go_on_for(CENSUS_US)
+    }
+
+    /// The survivor's log. Its last entries may never have been committed, and the rescue commits them.
+    fn log_of(&self, group: GroupId, rescue: &Rescue) -> Vec<Entry> {
+        let disk = &self.world.hosts[self.world.index_of(rescue.survivor)].disk;
+        let members = self.groups().find(|members| members.group() == group);
+        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.0.clone());
+        let own = |index| disk.asked_entry(group, index).and_then(Entry::from_bytes);
+        Vec::from_iter((1..=rescue.last).filter_map(|index| own(index).or_else(|| committed(index))))
+    }
+
+    fn judge_rescued(&mut self, remains: &Remains, judge: Judge<W>) -> Result<(), Violation> {
+        let hosts = Vec::from_iter(self.world.standing(Standing::Wanted));
+        let unrest = moving::unrest(&self.world).or(bounds::check_rest(&self.world).err().map(|found| found.what));
+        if let Some(why) = unrest {
+            return Violation::new("rest", why);
+        }
+        self.check_unlocked(&hosts)?;
+        judge(self, &hosts, remains)?;
+        self.world.coverage.met.insert(Situation::RescueLoses(remains.loss()));
+        Ok(())
+    }
+}
+
+/// True if an entry after so many changes a record that all groups have. What a split copies into a new group does not
+/// count, since a rescue can copy that again.
+fn changes_shared_records(members: &Members, kept: usize, mut has_slots: bool) -> bool {
+    let mut is_changed = false;
+    for (place, (entry, _)) in members.log.iter().enumerate() {
+        let Content::Data(data) = &entry.content else { continue };
+        _ = records::read_entry(data, |name, record| {
+            is_changed |= has_slots && place >= kept && home_of(name) == Home::Everywhere;
+            has_slots |= (record.and_then(|record| slots_in(name, &record))).is_some_and(|slots| !slots.is_empty());
+        });
+    }
+    is_changed
+}

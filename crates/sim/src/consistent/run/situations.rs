@@ -1,0 +1,152 @@
+//! Recognizes the [situations](crate::coverage) of a run from the groups' committed records and the nodes' views.
+
+use bytes::Bytes;
+use torc_core::cluster::Cluster;
+use torc_txn::Head;
+use torc_txn::codec::take_number;
+use torc_txn::groups::slots_in;
+
+use crate::consistent::checkers::raft::Members;
+use crate::consistent::record_names::{GROUP, HEADS, LEDGER};
+use crate::consistent::run::Run;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::views::view;
+use crate::coverage::{Event, Harm, Situation, Stage};
+use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
+use crate::setup::consistent::HOUR_US;
+
+/// The first bytes of the two kinds of entries in a ledger.
+const PREPARED: u8 = 0;
+const DECIDED: u8 = 1;
+
+fn records_under<'a>(members: &'a Members, prefix: &'static [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> {
+    let records = members.records.records.range(Bytes::from_static(prefix)..);
+    records.take_while(move |(name, _)| name.starts_with(prefix))
+}
+
+fn ledger(members: &Members, kind: u8) -> impl Iterator<Item = &Bytes> {
+    let entries = records_under(members, LEDGER).map(|(_, entry)| entry);
+    entries.filter(move |entry| entry[0] == kind)
+}
+
+/// Both kinds of entries go on with the id of their transaction.
+fn id_in(entry: &Bytes) -> Option<u64> {
+    take_number(&mut &entry[1..])
+}
+
+impl<W: Workload> Run<W> {
+    fn prepared(&self) -> impl Iterator<Item = &Bytes> {
+        self.groups().flat_map(|members| ledger(members, PREPARED))
+    }
+
+    /// The stages of the groups that a host leads.
+    pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&Members) -> bool) -> Vec<Stage> {
+        let is_unapplied = |decision| self.prepared().any(|share| id_in(share) == id_in(decision));
+        let mut stages = Vec::new();
+        for members in self.groups().filter(|members| is_wanted(members)) {
+            let view = view(host, members.group(), &self.world);
+            let Some(view) = view.filter(|view| view.copy.is_some_and(|copy| copy.is_leading)) else {
+                continue;
+            };
+            let prepared = ledger(members, PREPARED).count();
+            let slots = records_under(members, GROUP).find_map(|(name, record)| slots_in(name, record));
+            let given = self.world.ring.cluster().splits().find(|split| split.0 == view.id);
+            let has_left = given.map(|(_, _, first)| slots.is_some_and(|slots| slots.end <= first));
+            let all = [
+                (Stage::Locked, view.locks > prepared && given.is_none()),
+                (Stage::Prepared, prepared > 0),
+                (Stage::Decided, ledger(members, DECIDED).any(is_unapplied)),
+                (Stage::Applied, !ledger(members, DECIDED).all(is_unapplied)),
+                (Stage::Giving, has_left == Some(false)),
+                (Stage::Taking, view.is_filling),
+                (Stage::HandedOver, has_left == Some(true)),
+            ];
+            stages.extend(all.into_iter().filter_map(|(stage, is_so)| is_so.then_some(stage)));
+        }
+        stages
+    }
+
+    pub(super) fn note_harm(&mut self, harm: Harm, stages: Vec<Stage>) {
+        let situations = stages.into_iter().map(|stage| Situation::Leader(harm, stage));
+        self.world.coverage.met.extend(situations);
+    }
+
+    /// Notes what is so just now.
+    pub(super) fn look_for_situations(&mut self) {
+        if self.world.setup.kind.is_split() {
+            self.look_at_splits();
+            self.look_at_prepared();
+        }
+        if self.idle_until_us > 0 {
+            self.look_at_moving_lease();
+        }
+    }
+
+    fn look_at_prepared(&mut self) {
+        let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
+        let coverage = &mut self.world.coverage;
+        for share in shares {
+            (coverage.met).extend(coverage.is_watching.then_some(Situation::WatchMeetsPrepared));
+            if share.windows(5).any(|word| word == b"lease") {
+                let since_us = *coverage.prepared_leases.entry(share).or_insert(now_us);
+                let has_ended = now_us > since_us + LEASE_MS_MAX * 1_000;
+                (coverage.met).extend(has_ended.then_some(Situation::LeaseEndsWhilePrepared));
+            }
+        }
+    }
+
+    /// Only `RENAME` makes its second key.
+    fn look_at_moving_lease(&mut self) {
+        let end_ms = |key: &str| {
+            let mut heads = self.groups().flat_map(|members| records_under(members, HEADS));
+            let (_, head) = heads.find(|(name, _)| name[8..] == *key.as_bytes())?;
+            Some(Head::decode(head)?.expiry?.at_ms)
+        };
+        let ([one, other], coverage) = (MOVING_LEASE_KEYS.map(end_ms), &mut self.world.coverage);
+        coverage.lease_ends_ms = [one.or(coverage.lease_ends_ms[0]), other.or(coverage.lease_ends_ms[1])];
+        if matches!(coverage.lease_ends_ms, [Some(one), Some(other)] if one.abs_diff(other) > HOUR_US / 1_000) {
+            coverage.met.insert(Situation::RenameAcrossHours);
+        }
+    }
+
+    fn look_at_splits(&mut self) {
+        let (world, mut events) = (&self.world, Vec::new());
+        let serving = |cluster: &Cluster| cluster.slot_groups().filter(|(_, group)| group.is_serving).count();
+        let cluster = world.ring.cluster();
+        for (parent, child, _) in cluster.splits() {
+            let part = |group| cluster.part(cluster.place_of_group(group)?);
+            let members = |group| self.groups().find(|members| members.group() == group);
+            let has_prepared = members(parent).is_some_and(|members| ledger(members, PREPARED).count() > 0);
+            events.push((Event::PreparedTransaction, has_prepared));
+            events.push((Event::Move, part(parent).is_some_and(|part| !part.is_at_rest())));
+            for host in (0..world.hosts.len()).filter(|host| world.hosts[*host].node.is_some()) {
+                let Some(known) = world.cluster_at(host) else { continue };
+                let views = [parent, child].map(|group| view(host, group, world));
+                let mut copies = views.iter().flatten().filter_map(|view| view.copy);
+                let is_replica = part(child).is_some_and(|part| part.replicas.contains(&world.hosts[host].id));
+                let is_child_running = members(child).is_some_and(|members| !members.log.is_empty());
+                events.extend([
+                    (
+                        Event::SnapshotTransfer,
+                        copies.any(|copy| copy.last > 0 && !copy.is_caught_up),
+                    ),
+                    (
+                        Event::UnknownChild,
+                        is_replica && is_child_running && known.slot_group(child).is_none(),
+                    ),
+                    (
+                        Event::TwoMissedSplits,
+                        serving(known) > 0 && serving(known) + 2 <= serving(cluster),
+                    ),
+                ]);
+            }
+        }
+        let children = &mut self.world.coverage.children;
+        let cluster = self.world.ring.cluster();
+        children.extend(cluster.splits().map(|(_, child, _)| child));
+        let is_replaced = children.iter().any(|child| cluster.slot_group(*child).is_none());
+        (self.world.coverage.met).extend((is_replaced && self.checks_raft).then_some(Situation::SplitReassigned));
+        let met = events.into_iter().filter_map(|(event, is_so)| is_so.then_some(event));
+        self.world.coverage.met.extend(met.map(Situation::SplitMeets));
+    }
+}

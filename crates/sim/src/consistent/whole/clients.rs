@@ -1,0 +1,223 @@
+//! The client workload for a consistent bucket. Each client has one call in flight, at any node, and leaves a node that
+//! keeps it waiting.
+
+use std::collections::BTreeMap;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::command::{self, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::protocol::effect::Input;
+
+use crate::checkers::{Violation, bounds};
+use crate::consistent::history::call::{Call, Fate, Shape, Watch};
+use crate::consistent::history::redis_model::{KINDS, LOCK, Order, RENEW, UNLOCK};
+use crate::consistent::whole::feed::Readers;
+use crate::consistent::whole::tracker::Tracker;
+use crate::rng::Rng;
+use crate::setup::FaultKind;
+use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
+
+const STREAM: u64 = 41;
+const TIMEOUT_MS: u32 = 5_000;
+
+#[derive(Clone, Default)]
+struct Client {
+    /// Counts its alarms. Only the last one holds.
+    wait: u64,
+    request: Option<RequestId>,
+    watch: Option<Watch>,
+    /// The fencing tokens of the locks that it has held.
+    tokens: Vec<(String, i64)>,
+}
+
+pub(crate) struct Clients {
+    /// By number.
+    pub calls: Vec<Call>,
+    /// The numbers of calls without an answer.
+    pub open: BTreeMap<RequestId, usize>,
+    pub only_reads_at: Option<usize>,
+    pub(super) tracker: Tracker,
+    pub(super) readers: Readers,
+    clients: Vec<Client>,
+    rng: Rng,
+    reads: u64,
+    stale_reads: u64,
+    last_value: i64,
+}
+
+impl Clients {
+    pub(crate) fn new(plan: &GroupPlan, world: &mut World) -> Self {
+        let count = world.setup.load.clients;
+        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        Self {
+            calls: Vec::new(),
+            open: BTreeMap::new(),
+            clients: vec![Client::default(); count],
+            rng: Rng::new(world.setup.seed, STREAM),
+            reads: plan.reads,
+            stale_reads: plan.stale_reads,
+            last_value: 0,
+            only_reads_at: None,
+            tracker: Tracker::new(plan.first_call_us, world),
+            readers: Readers::new(plan.first_call_us, world),
+        }
+    }
+
+    /// A client makes its next call. The answer to its last one is still judged if it comes.
+    pub(crate) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+            return;
+        }
+        if let Some(request) = self.clients[client]
+            .request
+            .filter(|_| !world.setup.is_calm() && self.rng.percent(50))
+            && let Some(number) = self.open.get(&request)
+        {
+            world.step(self.calls[*number].host, Input::Abandon(request));
+        }
+        let host = self.rng.index(world.hosts.len());
+        let (shape, orders) = self.draw(client, host, world);
+        self.clients[client].request = self.send(host, shape, orders, world);
+        let patience_us = self.clients[client]
+            .request
+            .map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.wake(client, patience_us, world);
+    }
+
+    /// `None` if nobody listens at that host.
+    pub(crate) fn send(
+        &mut self,
+        host: usize,
+        shape: Shape,
+        orders: Vec<Order>,
+        world: &mut World,
+    ) -> Option<RequestId> {
+        let (number, wait_ms) = (self.calls.len(), wait_ms(&shape));
+        let call = Call {
+            orders,
+            ..Call::new(number, host, shape, world.now_us)
+        };
+        let options = Options {
+            timeout_ms: Some(TIMEOUT_MS),
+            stale: matches!(call.shape, Shape::Stale),
+            ..Options::default()
+        };
+        let request = world.request(
+            host,
+            Command::Call(command::Call {
+                bucket: BUCKET,
+                job: call.job(),
+                wait_ms,
+                options,
+            }),
+        )?;
+        self.calls.push(call);
+        self.open.insert(request, number);
+        Some(request)
+    }
+
+    pub(crate) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
+        let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
+        let error = call.end(outcome, world.now_us);
+        let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));
+        let is_early = call.fate == Fate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
+        let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
+        if is_unexplained || is_early || (must_serve && matches!(outcome, Outcome::Failed(_))) {
+            return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
+        }
+        bounds::check_time(
+            call.host,
+            call.began_us,
+            u64::from(TIMEOUT_MS) + wait_ms(&call.shape),
+            world,
+        )?;
+        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+            self.clients[client].learn(call);
+            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
+            self.wake(client, think_us, world);
+        }
+        Ok(())
+    }
+
+    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
+        self.clients[client].wait += 1;
+        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
+        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
+    }
+
+    fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
+        // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
+        let may_be_full = world.setup.faults.contains(&FaultKind::DiskFull);
+        let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
+            _ if self.only_reads_at == Some(host) => Shape::Read,
+            (Some(watch), _) => Shape::Transaction(Some(watch)),
+            _ if self.rng.percent(self.reads) => {
+                if self.stale_reads > 0 && self.rng.percent(self.stale_reads) {
+                    Shape::Stale
+                } else {
+                    Shape::Read
+                }
+            }
+            (_, 0..10) => Shape::Watch,
+            (_, 10) => return (Shape::Pop(12_000), Vec::new()),
+            (_, 10..25) => return (Shape::Pop(self.rng.pick(&[10, 250, 1_500])), Vec::new()),
+            (_, 45..) if !may_be_full => Shape::Pipeline,
+            _ => Shape::Transaction(None),
+        };
+        let is_read = matches!(shape, Shape::Read | Shape::Stale | Shape::Watch);
+        let orders = (0..self.rng.between(1, 4))
+            .map(|_| self.draw_order(client, is_read, world))
+            .collect();
+        (shape, orders)
+    }
+
+    fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
+        let (kind, read, writes) = self.rng.pick(&KINDS);
+        let key = format!("{kind}{}", self.rng.index(world.setup.load.keys));
+        let form = if is_read || self.rng.percent(10) {
+            read
+        } else {
+            self.rng.pick(writes)
+        };
+        self.last_value -= 1;
+        let mut tokens = self.clients[client].tokens.iter().rev().filter(|held| held.0 == key);
+        let number = match (kind, form) {
+            (_, LOCK) => client as i64,
+            (_, RENEW | UNLOCK) => tokens.nth(self.rng.pick(&[0, 0, 0, 1])).map_or(0, |held| held.1),
+            ("set" | "sorted", _) => self.rng.below(8) as i64,
+            _ => self.last_value,
+        };
+        Order::new(form, &key, number, self.rng.log_between(5, 4_000) as i64)
+    }
+}
+
+impl Client {
+    fn learn(&mut self, call: &Call) {
+        let Fate::Ran(place, answers) = &call.fate else { return };
+        for (order, answer) in call.orders.iter().zip(answers).filter(|pair| pair.0.form == LOCK) {
+            self.tokens
+                .extend(answer.first().map(|token| (order.key.clone(), *token)));
+        }
+        self.watch = answers.get(call.orders.len()).map(|revision| Watch {
+            key: call.orders[0].key.clone(),
+            revision: revision[0] as u64,
+            place: *place,
+        });
+    }
+}
+
+fn wait_ms(shape: &Shape) -> u64 {
+    if let Shape::Pop(ms) = shape { *ms } else { 0 }
+}
+
+/// True if a fault of this run may end a job with this error.
+fn is_explained(error: &str, world: &World) -> bool {
+    world.setup.faults.iter().any(|fault| match fault {
+        FaultKind::DiskFull => error.contains("DISKFULL"),
+        FaultKind::FailingReads | FaultKind::FailingSync => error.contains("IOERR"),
+        FaultKind::Pause => error.contains("was stopped after"),
+        _ => false,
+    })
+}

@@ -1,0 +1,133 @@
+//! What a lost copy excuses. Faults destroy records and hints, and the history works out which promises end with them.
+
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+
+use crate::history::History;
+use crate::history::keys::Key;
+use crate::history::puts::{Fate, KeyId, PutId};
+use crate::world::World;
+use crate::world::image::Records;
+use crate::world::observations::Loss;
+
+impl History {
+    /// A host lost some of what it was believed to hold.
+    pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
+        for (name, record) in before {
+            let after = world.believed(host, name);
+            if after == Some(record) || !world.takes_writes(host, name) {
+                continue;
+            }
+            if name.is_partition_head() {
+                self.on_clear_lost(name, world);
+            }
+            let Some(key_id) = self.key_of(name) else { continue };
+            let is_on_disk = self.keys[key_id].bucket.storage == StorageClass::Disk;
+            let is_silent = match loss {
+                Loss::Known => false,
+                Loss::Lied => self.keys[key_id].is_synced(),
+                Loss::Replaced => is_on_disk,
+            };
+            self.on_lost_record(key_id, host, record, is_silent, world);
+        }
+        if loss != Loss::Known {
+            self.on_mark_lost(host, world);
+            self.on_rolled_back(host, world);
+        }
+    }
+
+    fn on_lost_record(&mut self, key_id: KeyId, host: usize, before: &Record, is_silent: bool, world: &World) {
+        self.keys[key_id].lost_at_us = Some(world.now_us);
+        self.look_for_covers(key_id, world);
+        for id in self.keys[key_id].puts.clone() {
+            if self.puts[id].fate != Fate::Acknowledged || !self.holds(id, Some(before)) {
+                continue;
+            }
+            if self.holds(id, world.believed(host, &self.keys[key_id].name).map(AsRef::as_ref)) {
+                continue;
+            }
+            let key = &self.keys[key_id];
+            let holders = self
+                .holders(id, world)
+                .into_iter()
+                .filter(|&replica| replica != host)
+                .count();
+            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are
+            // rebuilding, and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of
+            // those: then the rebuild is sure to meet w−1 holders.
+            let had_w = self.puts[id].w >= key.w;
+            let is_bridged = !is_silent && holders > 0 && (had_w || holders + 1 >= usize::from(key.w));
+            self.puts[id].is_quorum_void |= !is_bridged;
+            self.puts[id].lost_by.insert(host);
+            self.void_if_gone(id, world);
+        }
+    }
+
+    /// A replica lost what had cleared a partition: what that hides is as if the replica had lost it.
+    fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
+        self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
+        let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
+        let hidden = |key: &&mut Key| place_of(&key.name) == place_of(head);
+        for key in self.keys.iter_mut().filter(hidden) {
+            key.lost_at_us = Some(world.now_us);
+        }
+    }
+
+    /// The only copy of some keys is an older one: nobody else remembers what had been collected of them.
+    fn on_rolled_back(&mut self, host: usize, world: &World) {
+        for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
+            key.lost_at_us = Some(world.now_us);
+            for &id in &key.puts {
+                self.puts[id].is_collected = false;
+            }
+        }
+    }
+
+    /// What a host knew to have lost it knows no longer: its disk is one that had not lost it yet, or never had it.
+    fn on_mark_lost(&mut self, host: usize, world: &World) {
+        for id in 0..self.puts.len() {
+            let name = &self.keys[self.puts[id].key].name;
+            let is_back = self.holds(id, world.believed(host, name).map(AsRef::as_ref));
+            let put = &mut self.puts[id];
+            put.is_quorum_void |= put.lost_by.contains(&host) && !is_back;
+        }
+    }
+
+    /// A host lost its hints of these records. They may have been all there was.
+    pub(crate) fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
+        for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
+            self.on_copy_gone(key, world);
+        }
+    }
+
+    pub(crate) fn on_copy_gone(&mut self, key: KeyId, world: &World) {
+        self.keys[key].lost_at_us = Some(world.now_us);
+        self.void_what_is_gone(key, world);
+    }
+
+    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on
+    /// an older disk delivers nothing that it finds there.
+    pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
+        let Some(key) = self.key_of(name) else { return };
+        if self.keys[key].lost_at_us.is_some() {
+            self.void_what_is_gone(key, world);
+        }
+    }
+
+    fn void_what_is_gone(&mut self, key: KeyId, world: &World) {
+        self.look_for_covers(key, world);
+        for id in self.keys[key].puts.clone() {
+            if self.puts[id].fate == Fate::Acknowledged {
+                self.void_if_gone(id, world);
+            }
+        }
+    }
+
+    pub(super) fn void_if_gone(&mut self, id: PutId, world: &World) {
+        if self.holders(id, world).is_empty() && self.keepers(id, world).next().is_none() {
+            self.puts[id].is_void = true;
+            self.puts[id].is_quorum_void = true;
+        }
+    }
+}

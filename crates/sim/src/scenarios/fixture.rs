@@ -1,0 +1,368 @@
+//! The fixture of a scenario: a world with one partition and one key, and no faults but those that the scenario
+//! injects. Anti-entropy is paused, so it hides no bug of a move. The voters hold no data, so a scenario can keep the
+//! cluster group's decisions from any replica.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use torc_core::base::id::{BucketId, NodeId, PartitionId, RequestId};
+use torc_core::base::limits::TIMEOUT_MS_MAX;
+use torc_core::cluster::ring::placement_hash;
+use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, Plan, Stage};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Record, Value};
+use torc_core::model::command::{Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::work::Work;
+use torc_redis::{RedisJob, RedisReplies, Reply};
+use torc_txn::Job;
+
+use crate::setup::Setup;
+use crate::setup::kinds::RunKind;
+use crate::world::World;
+use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
+use crate::world::observations::Happening;
+
+const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
+
+pub(crate) const VOTERS: Range<usize> = 0..5;
+/// Replicas that stay.
+pub(crate) const A: usize = 5;
+pub(crate) const B: usize = 6;
+pub(crate) const SOURCE: usize = 7;
+pub(crate) const TARGET: usize = 8;
+pub(crate) const PLACE: PartId = PartId {
+    placement: PlacementId(1),
+    partition: PartitionId(0),
+};
+pub(crate) const BUCKET: &str = "default";
+const KEY: &[u8] = b"k";
+/// Longer than any scenario, in microseconds.
+const EVER_US: u64 = 3_600_000_000;
+
+pub(crate) fn id(host: usize) -> NodeId {
+    NodeId(host as u32 + 1)
+}
+
+pub(crate) struct Set {
+    pub world: World,
+    /// Of the key.
+    pub bucket: BucketId,
+    /// Requests count replicas alone.
+    pub is_strict: bool,
+    /// The only host whose memory is judged, if the others have larger bounds.
+    pub watched: Option<usize>,
+    pub outcomes: BTreeMap<RequestId, Outcome>,
+}
+
+impl Set {
+    /// Nine nodes, of which these are the replicas. A first copy comes from the first of them.
+    pub(crate) fn new(seed: u64, replicas: &[usize]) -> Self {
+        let mut set = Self::founded(seed, TARGET + 1, replicas.len() as u8);
+        set.move_to(replicas);
+        let founder = set.world.hosts[0].node.as_ref().expect("it runs");
+        assert!(
+            founder.group().voters().all(|voter| voter < id(VOTERS.end)),
+            "{}",
+            founder.group()
+        );
+        set
+    }
+
+    /// The same with members that have the feature `UPKEEP`.
+    pub(crate) fn upgraded(seed: u64, replicas: &[usize]) -> Self {
+        let bucket = Bucket {
+            n: replicas.len() as u8,
+            ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
+        };
+        let mut set = Self::with_setup(seed, TARGET + 1, bucket, |setup| setup.has_upkeep = true);
+        set.move_to(replicas);
+        set
+    }
+
+    /// So many nodes, and two spare hosts.
+    pub(crate) fn founded(seed: u64, nodes: usize, n: u8) -> Self {
+        let bucket = Bucket {
+            n,
+            ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
+        };
+        Self::with_bucket(seed, nodes, bucket)
+    }
+
+    /// The same with any bucket.
+    pub(crate) fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
+        Self::with_partitions(seed, nodes, only, 1)
+    }
+
+    /// The same with several partitions, of which [`Set::part`] is the first.
+    pub(crate) fn with_partitions(seed: u64, nodes: usize, only: Bucket, partitions: u32) -> Self {
+        Self::with_setup(seed, nodes, only, |setup| setup.partitions = partitions)
+    }
+
+    /// The same with any change of the setup.
+    pub(crate) fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
+        let bucket = only.id;
+        let mut setup = Setup {
+            nodes,
+            partitions: 1,
+            buckets: vec![only],
+            compares_late: true,
+            hostile_us: EVER_US,
+            ..Setup::draw(RunKind::RingOnly.seed(seed))
+        };
+        setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
+        setup.network.delay_us = (50, 1_000);
+        (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
+        change(&mut setup);
+        let mut set = Self {
+            world: World::new(setup, 0),
+            bucket,
+            is_strict: true,
+            watched: None,
+            outcomes: BTreeMap::new(),
+        };
+        // The group takes its voters from the nodes that run.
+        (VOTERS.end..nodes).for_each(|host| set.world.hosts[host].standing = Standing::Gone);
+        set.pass_ms(4_000);
+        (VOTERS.end..nodes).for_each(|host| set.world.add(host));
+        set.pass_ms(3_000);
+        set
+    }
+
+    pub(crate) fn pass_ms(&mut self, ms: u64) {
+        let until_us = self.world.now_us + ms * 1_000;
+        let (mut at_us, mut events) = (self.world.now_us, 0);
+        while self.world.advance(until_us).is_some() {
+            events = if self.world.now_us == at_us { events + 1 } else { 0 };
+            assert!(events < EVENTS_AT_ONCE_MAX, "a node spins, and no time passes");
+            at_us = self.world.now_us;
+        }
+        for happening in self.world.happenings.drain(..) {
+            if let Happening::Replied(request, outcome) = happening {
+                self.outcomes.insert(request, outcome);
+            }
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn until(&mut self, holds: impl Fn(&Self) -> bool) {
+        let give_up_us = self.world.now_us + 90_000_000;
+        while !holds(self) {
+            assert!(
+                self.world.now_us < give_up_us,
+                "the scenario is stuck at {:?}",
+                self.part()
+            );
+            self.pass_ms(1);
+        }
+    }
+
+    /// Until these hosts know that a change is in this stage.
+    #[track_caller]
+    pub(crate) fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
+        let known = |set: &Self, host| Some(set.world.cluster_at(host)?.part(PLACE)?.change?.stage);
+        self.until(|set| hosts.iter().all(|host| known(set, *host) == Some(stage)));
+    }
+
+    #[track_caller]
+    pub(crate) fn come_to_rest(&mut self) {
+        self.until(|set| set.cluster().is_at_rest());
+        self.pass_ms(200);
+    }
+
+    pub(crate) fn cluster(&self) -> &Cluster {
+        self.world.ring.cluster()
+    }
+
+    pub(crate) fn part(&self) -> &Part {
+        self.world
+            .ring
+            .part((PLACE.partition, self.bucket))
+            .expect("the bucket is there")
+    }
+
+    /// Hands the leader the command that is made for the newest epoch; true if it changes something.
+    #[track_caller]
+    pub(crate) fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
+        let leader = |set: &Self| {
+            let mut hosts = set.world.hosts.iter();
+            hosts.position(|host| {
+                host.hears_late_us == 0 && host.node.as_ref().is_some_and(|node| node.group().is_leading())
+            })
+        };
+        self.until(|set| leader(set).is_some());
+        let (host, epoch) = (leader(self).expect("it was waited for"), self.cluster().epoch());
+        self.world.step(host, Input::Propose(Box::new(command(epoch))));
+        self.pass_ms(30);
+        self.cluster().epoch() > epoch
+    }
+
+    #[track_caller]
+    pub(crate) fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
+        assert!(self.propose(command), "the group refuses it at {:?}", self.part());
+    }
+
+    #[track_caller]
+    pub(crate) fn move_to(&mut self, replicas: &[usize]) {
+        // A primary replica that has not heard of the goal would be passed over.
+        replicas
+            .iter()
+            .for_each(|replica| self.world.pause_work(*replica, Work::Transfers, true));
+        self.decide(goal(replicas, &[]));
+        replicas
+            .iter()
+            .for_each(|replica| self.world.pause_work(*replica, Work::Transfers, false));
+        self.come_to_rest();
+    }
+
+    /// The plan that a planner would make.
+    pub(crate) fn replan(&mut self) {
+        let goals = Plan::new(self.cluster(), &Conditions::default())
+            .expect("there is room")
+            .goals;
+        self.decide(|expected| cluster::Command::Plan { expected, goals });
+    }
+
+    /// From now on exactly these hosts hear nothing of the cluster group.
+    pub(crate) fn keep_news_from(&mut self, hosts: &[usize]) {
+        for (at, host) in self.world.hosts.iter_mut().enumerate() {
+            host.hears_late_us = if hosts.contains(&at) { EVER_US } else { 0 };
+        }
+    }
+
+    /// A host dies, and its peers notice it.
+    pub(crate) fn kill(&mut self, host: usize) {
+        self.world.kill(host, Death::Process, EVER_US);
+        self.pass_ms(2_100);
+    }
+
+    pub(crate) fn start(&mut self, host: usize) {
+        self.world.add(host);
+        self.pass_ms(3_000);
+    }
+
+    /// A host is lost with its disk, and is removed.
+    pub(crate) fn lose(&mut self, host: usize) {
+        self.world.destroy(host);
+        self.decide(|_| cluster::Command::Remove(id(host)));
+    }
+
+    pub(crate) fn name(&self) -> RecordKey {
+        RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
+    }
+
+    pub(crate) fn holds(&self, host: usize) -> bool {
+        self.world.current(host, &self.name()).is_some()
+    }
+
+    fn about(&self, size: QuorumSize) -> (Target, Options) {
+        let (bucket, key, sort) = (self.bucket, Bytes::from_static(KEY), Bytes::new());
+        let options = Options {
+            read: Some(size),
+            write: Some(size),
+            strict: self.is_strict,
+            stale: false,
+            by_key: false,
+            is_bulk: false,
+            timeout_ms: Some(TIMEOUT_MS_MAX),
+        };
+        (Target { bucket, key, sort }, options)
+    }
+
+    /// A put that replaces nothing; without a value, a delete of all that there is.
+    pub(crate) fn to_write(&self, value: Option<&'static str>, w: QuorumSize) -> Command {
+        let (target, options) = self.about(w);
+        let (action, context) = match value {
+            Some(value) => (
+                PutAction::Value(Value::plain(value.into()), Ttl::Never),
+                PutContext::Blind,
+            ),
+            None => (PutAction::Delete, PutContext::ReadFirst),
+        };
+        Command::Put(Put {
+            target,
+            action,
+            context,
+            request: None,
+            options,
+        })
+    }
+
+    /// An import of a value that another cluster has stamped.
+    pub(crate) fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
+        let mut other = Self::founded(0, 1, 1);
+        other.put(0, value, w, &[]);
+        let record = Record::clone(other.world.current(0, &other.name()).expect("it was put"));
+        let (target, options) = self.about(w);
+        let records = vec![(target, record)];
+        Command::Import(Import { records, options })
+    }
+
+    pub(crate) fn to_read(&self, r: QuorumSize) -> Command {
+        let (target, options) = self.about(r);
+        Command::Get(Get { target, options })
+    }
+
+    /// What a host answers within 50 ms, in which all its messages to the `unreached` are lost.
+    pub(crate) fn ask(&mut self, host: usize, command: Command, unreached: &[usize]) -> Option<Outcome> {
+        unreached.iter().for_each(|other| self.world.network.cut(host, *other));
+        let request = self.world.request(host, command).expect("the host runs");
+        self.pass_ms(50);
+        unreached
+            .iter()
+            .for_each(|other| self.world.network.repair(host, *other));
+        self.outcomes.remove(&request)
+    }
+
+    /// Sends a Redis command to a consistent bucket.
+    pub(crate) fn begin_call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> RequestId {
+        let call = Call {
+            bucket,
+            job: Job::of(words),
+            wait_ms: 0,
+            options,
+        };
+        self.world.request(host, Command::Call(call)).expect("the host runs")
+    }
+
+    /// The same, and waits for its reply; `None` if the call fails.
+    #[track_caller]
+    pub(crate) fn call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> Option<Reply> {
+        let request = self.begin_call(host, bucket, words, options);
+        self.until(|set| set.outcomes.contains_key(&request));
+        match &self.outcomes[&request] {
+            Outcome::Replies(replies, _) => replies.decode()?.pop(),
+            _ => None,
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn put(&mut self, host: usize, value: &'static str, w: QuorumSize, unreached: &[usize]) {
+        let outcome = self.ask(host, self.to_write(Some(value), w), unreached);
+        assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
+    }
+
+    /// The values, in order.
+    #[track_caller]
+    pub(crate) fn get(&mut self, host: usize, r: QuorumSize, unreached: &[usize]) -> Vec<Bytes> {
+        let outcome = self.ask(host, self.to_read(r), unreached);
+        let Some(Outcome::Found(found)) = outcome else {
+            panic!("a read gave {outcome:?}")
+        };
+        let mut values: Vec<Bytes> = found.siblings.into_iter().map(|sibling| sibling.value.data).collect();
+        values.sort_unstable();
+        values
+    }
+}
+
+/// The partition is to have these replicas and fallbacks.
+pub(crate) fn goal(replicas: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
+    let [replicas, fallbacks] = [replicas, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
+    let goals = vec![(PLACE, Copies { replicas, fallbacks })];
+    |expected| cluster::Command::Plan { expected, goals }
+}

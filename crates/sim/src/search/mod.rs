@@ -1,0 +1,5 @@
+//! Searches over many seeds: for a broken property, and for a seed that catches each planted bug.
+
+#[cfg(feature = "mutants")]
+pub mod mutants;
+pub mod sweep;

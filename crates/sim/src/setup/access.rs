@@ -1,0 +1,41 @@
+//! The setup of a run about access.
+
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict};
+
+use crate::rng::Rng;
+use crate::setup::kinds::RunKind;
+use crate::setup::{FaultKind, Setup};
+
+const STREAM: u64 = 90;
+/// Names that are prefixes of one another, so that a grant which matches too much shows.
+pub(crate) const BUCKETS: [&str; 4] = ["carts", "carts-old", "shop", "shop-eu"];
+
+#[derive(Clone, Copy, Debug)]
+pub struct AccessPlan {
+    /// The longest time between two actions of the operator, in microseconds.
+    pub gap_us_max: u64,
+    /// Nodes go back to plain links at any time, also while the cluster is being secured.
+    pub returns_late: bool,
+}
+
+impl Setup {
+    pub(crate) fn make_about_access(&mut self) {
+        use FaultKind as F;
+        let mut rng = Rng::new(self.seed, STREAM);
+        self.access = Some(AccessPlan {
+            gap_us_max: rng.pick(&[100_000, 300_000, 600_000]),
+            returns_late: self.kind == RunKind::AccessWithDowngrades,
+        });
+        (self.nodes, self.dcs, self.partitions) = (rng.pick(&[3, 4, 4, 5, 6]), 1, 1);
+        let bucket = |(id, name)| Bucket::available(BucketId(id), name, Conflict::Siblings);
+        self.buckets = (1..).zip(BUCKETS).map(bucket).collect();
+        let network = [F::Cut, F::Disconnect, F::SlowPeer];
+        let hosts = [F::Crash, F::PowerLoss, F::CleanStop, F::Pause, F::SlowSync];
+        self.faults = network.into_iter().chain(hosts).filter(|_| rng.percent(50)).collect();
+        self.fault_gap_us = rng.pick(&[(200_000, 2_000_000), (1_000_000, 6_000_000)]);
+        self.network.tail_us_max = self.network.tail_us_max.min(15_000_000);
+        (self.victim, self.tombstone_gc) = (None, None);
+        self.hostile_us = rng.between(30, 60) * 1_000_000;
+    }
+}

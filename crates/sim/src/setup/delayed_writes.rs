@@ -1,0 +1,90 @@
+//! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted.
+//! Other runs hardly ever get there.
+
+use torc_core::base::limits::RUNNING_MAX_DEFAULT;
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::ContextLimits;
+use torc_core::model::quorum::QuorumSize;
+
+use crate::rng::Rng;
+use crate::setup::kinds::RunKind;
+use crate::setup::ring_changes::{Action, RingPlan};
+use crate::setup::{FaultKind, GcPlan, Setup};
+
+/// A separate random stream, so that it shifts no other draws.
+const BACKLOG_STREAM: u64 = 61;
+
+impl Setup {
+    /// Makes the run one of these, if its seed says so.
+    pub(crate) fn delay_writes(&mut self) {
+        match self.kind {
+            RunKind::QueuedWrites => self.queue_writes(),
+            RunKind::OvertakenWrites => self.overtake_writes(),
+            RunKind::Backlog | RunKind::MovesWithBacklog => self.fill_backlogs(),
+            _ => {}
+        }
+    }
+
+    /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
+    fn fill_backlogs(&mut self) {
+        // Such a run is judged by what holds without any fault: no fallback counts, and one replica runs all updates of
+        // a key.
+        if self.is_about_the_ring() {
+            return;
+        }
+        self.backlog_bytes_max = Rng::new(self.seed, BACKLOG_STREAM).pick(&[1, 2_000, 8_000]);
+        self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
+    }
+
+    /// No scan finds a write that is still queued. A source must not acknowledge it after the target's last comparison.
+    fn queue_writes(&mut self) {
+        self.leave_out_faults(4, 2, QuorumSize::All);
+        self.disk.queue_us_max = 200_000;
+        self.compares_late = true;
+        self.hostile_us = 40_000_000;
+        self.load.think_us_max = 20_000;
+        self.tombstone_gc = None;
+        self.ring = Some(RingPlan {
+            gap_us: (500_000, 2_000_000),
+            late_us_max: 1_000_000,
+            is_all: false,
+            actions: vec![Action::Move],
+            spares: 0,
+        });
+    }
+
+    /// A node agrees to no tombstone GC in its first 185 seconds, so clients must work for longer than that.
+    fn overtake_writes(&mut self) {
+        self.leave_out_faults(3, 3, QuorumSize::Quorum);
+        self.network.duplicates = 500;
+        self.network.tail = 50;
+        self.network.tail_us_max = 150_000_000;
+        self.hostile_us = 240_000_000;
+        self.load.think_us_max = 400_000;
+        self.load.request_ids = 0;
+        self.ring = None;
+        self.tombstone_gc = Some(GcPlan {
+            every_us: 2_000_000,
+            faulty_us: 0,
+            away: None,
+            hints_are_paused: false,
+            keys_live_on: false,
+        });
+    }
+
+    /// A fault would excuse a loss. With few keys, the next write would cover it up.
+    fn leave_out_faults(&mut self, nodes: usize, n: u8, w: QuorumSize) {
+        (self.nodes, self.restored, self.victim) = (nodes, 0, None);
+        self.faults.clear();
+        self.has_leavers = false;
+        self.contexts = ContextLimits::default();
+        self.running_max = RUNNING_MAX_DEFAULT;
+        (self.network.loss, self.network.tail, self.network.delay_us) = (0, 0, (50, 1_000));
+        (self.load.clients, self.load.keys) = (6, 24);
+        (self.load.strict, self.load.own_quorums, self.load.clears) = (100, 0, 0);
+        for bucket in &mut self.buckets {
+            (bucket.n, bucket.w) = (n, w);
+            (bucket.durability, bucket.storage) = (Durability::Synced, StorageClass::Disk);
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! Workload of clients that leave their keys for good. Each puts a value under a request id, repeats that at other
+//! nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches
+//! the key again. So no later write hides a resurrected value.
+
+use std::collections::BTreeMap;
+
+use torc_core::base::id::{ClientRequestId, RequestId};
+use torc_core::model::causality::{ClientContext, Value};
+use torc_core::model::command::{self, Command, Options, PutAction, PutContext, Ttl};
+use torc_core::model::outcome::{Certainty, Outcome};
+
+use crate::checkers::{Violation, acknowledged, bounds, request_ids};
+use crate::history::History;
+use crate::history::puts::{Fate, PutId, PutTrace};
+use crate::history::reads::value_of;
+use crate::rng::Rng;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
+
+/// A separate random stream.
+const STREAM: u64 = 21;
+const CLIENTS: usize = 3;
+/// Short: a repeat finds the network as the first found it.
+const TIMEOUT_MS: u64 = 300;
+const PATIENCE_US: u64 = 300_000;
+/// A client that was refused this often goes on to the next key.
+const ATTEMPTS_MAX: u32 = 8;
+/// Every key is read at the end.
+const KEYS_MAX: usize = 24;
+
+#[derive(Debug)]
+struct Busy {
+    request: RequestId,
+    host: usize,
+    sent_us: u64,
+}
+
+/// What a client does with its key.
+#[derive(Clone, Copy, Debug, Default)]
+enum Doing {
+    /// Nothing: it has left its last key, if it had one.
+    #[default]
+    Left,
+    /// It puts this until it is answered.
+    Put(PutId),
+    /// It deletes what the answer to this put named.
+    Delete(PutId, PutId),
+    /// The put is repeated once more, as by a proxy that has not heard of the answer.
+    Repeat(PutId),
+}
+
+#[derive(Debug, Default)]
+struct Client {
+    wait: u64,
+    busy: Option<Busy>,
+    doing: Doing,
+}
+
+#[derive(Debug)]
+pub(crate) struct Leavers {
+    clients: Vec<Client>,
+    asked: BTreeMap<RequestId, usize>,
+    keys: usize,
+    rng: Rng,
+    until_us: u64,
+}
+
+impl Leavers {
+    /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
+    #[must_use]
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
+        let mut rng = Rng::new(world.setup.seed, STREAM);
+        let count = if world.setup.has_leavers { CLIENTS } else { 0 };
+        for client in 0..count {
+            let at = 400_000 + rng.below(1_000_000);
+            world.schedule(at, Event::Outside(Alarm::Leaver(client, 0)));
+        }
+        Self {
+            clients: (0..count).map(|_| Client::default()).collect(),
+            asked: BTreeMap::new(),
+            keys: 0,
+            rng,
+            until_us,
+        }
+    }
+
+    /// True once nobody waits for anything.
+    #[must_use]
+    pub(crate) fn are_done(&self) -> bool {
+        self.clients.iter().all(|client| client.busy.is_none())
+    }
+
+    /// A client's wait is over.
+    pub(crate) fn on_alarm(
+        &mut self,
+        client: usize,
+        wait: u64,
+        history: &mut History,
+        world: &mut World,
+    ) -> Result<(), Violation> {
+        if self.clients[client].wait != wait {
+            return Ok(());
+        }
+        if let Some(busy) = self.clients[client].busy.take() {
+            bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world)?;
+            self.asked.remove(&busy.request);
+            self.on_failed(client, Fate::Unknown, history, world);
+        } else if world.now_us < self.until_us {
+            self.ask(client, history, world);
+        }
+        Ok(())
+    }
+
+    /// A node hung up.
+    pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
+        if let Some(client) = self.asked.remove(&request) {
+            self.clients[client].busy = None;
+            self.on_failed(client, Fate::Unknown, history, world);
+        }
+    }
+
+    /// A node answered; `None` if the request is not one of these.
+    pub(crate) fn on_reply(
+        &mut self,
+        request: RequestId,
+        outcome: &Outcome,
+        history: &mut History,
+        world: &mut World,
+    ) -> Option<Result<(), Violation>> {
+        let client = self.asked.remove(&request)?;
+        let busy = self.clients[client].busy.take()?;
+        let in_time = bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world);
+        Some(in_time.and_then(|()| match outcome {
+            Outcome::Written(written) => self.on_written(client, busy.host, &written.context, history, world),
+            Outcome::Failed(failure) => {
+                let fate = match failure.certainty {
+                    Certainty::NotApplied => Fate::NotApplied,
+                    Certainty::Unknown => Fate::Unknown,
+                };
+                self.on_failed(client, fate, history, world);
+                Ok(())
+            }
+            other => Violation::new("outcomes", format!("a put was answered {other:?}")),
+        }))
+    }
+
+    fn on_written(
+        &mut self,
+        client: usize,
+        host: usize,
+        answer: &ClientContext,
+        history: &mut History,
+        world: &mut World,
+    ) -> Result<(), Violation> {
+        let doing = self.clients[client].doing;
+        let Some(id) = put_of(doing) else { return Ok(()) };
+        history.end(id, Fate::Acknowledged, Some(answer.clone()), world);
+        acknowledged::check(history, id, host, None, world)?;
+        request_ids::check_answers(history, id)?;
+        self.clients[client].doing = match doing {
+            Doing::Put(id) => {
+                let delete = history.begin(PutTrace {
+                    is_delete: true,
+                    saw: vec![id],
+                    sent: Some(answer.clone()),
+                    ..self.draw_put(history.puts[id].key, history, world)
+                });
+                Doing::Delete(delete, id)
+            }
+            Doing::Delete(_, id) if self.rng.percent(30) => Doing::Repeat(id),
+            Doing::Left | Doing::Delete(..) | Doing::Repeat(_) => Doing::Left,
+        };
+        self.rest(client, world);
+        Ok(())
+    }
+
+    fn on_failed(&mut self, client: usize, fate: Fate, history: &mut History, world: &mut World) {
+        if let Some(id) = put_of(self.clients[client].doing) {
+            history.end(id, fate, None, world);
+            if history.puts[id].attempts >= ATTEMPTS_MAX {
+                self.clients[client].doing = Doing::Left;
+            }
+        }
+        self.rest(client, world);
+    }
+
+    /// Mostly at once: what made the first attempt fail has not ended yet.
+    fn rest(&mut self, client: usize, world: &mut World) {
+        let think_us = self.rng.log_between(0, 1_000_000);
+        self.wait(client, world.now_us + 1 + think_us, world);
+    }
+
+    fn wait(&mut self, client: usize, at_us: u64, world: &mut World) {
+        self.clients[client].wait += 1;
+        let wait = self.clients[client].wait;
+        world.schedule(at_us, Event::Outside(Alarm::Leaver(client, wait)));
+    }
+
+    fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
+        let Some(id) = put_of(self.clients[client].doing).or_else(|| self.begin(client, history, world)) else {
+            return;
+        };
+        let host = self.rng.index(world.hosts.len());
+        let sent_us = world.now_us;
+        let Some(request) = world.request(host, command_of(id, history)) else {
+            self.rest(client, world);
+            return;
+        };
+        let put = &mut history.puts[id];
+        put.attempts += 1;
+        if put.fate != Fate::Acknowledged {
+            put.fate = Fate::Pending;
+        }
+        self.asked.insert(request, client);
+        self.clients[client].busy = Some(Busy { request, host, sent_us });
+        self.wait(client, sent_us + TIMEOUT_MS * 1_000 + PATIENCE_US, world);
+    }
+
+    /// Goes on to the next key, if there is one.
+    fn begin(&mut self, client: usize, history: &mut History, world: &World) -> Option<PutId> {
+        if self.keys == KEYS_MAX {
+            return None;
+        }
+        let bucket = world.catalog.bucket(world.setup.buckets[0].id)?;
+        let key = history.add_key(bucket, &format!("left-{}", self.keys), "", world);
+        self.keys += 1;
+        let put = self.draw_put(key, history, world);
+        let id = history.begin(put);
+        self.clients[client].doing = Doing::Put(id);
+        Some(id)
+    }
+
+    /// A put or delete that may be repeated, not sent yet.
+    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutTrace {
+        let size = history.keys[key].bucket.w;
+        PutTrace {
+            attempts: 0,
+            fate: Fate::NotApplied,
+            request: Some(format!("left-{}", history.puts.len())),
+            w: history.keys[key].answers(size, None, world.setup.dcs),
+            size,
+            strict: self.rng.percent(world.setup.load.strict),
+            ..PutTrace::new(key, world.now_us)
+        }
+    }
+}
+
+fn put_of(doing: Doing) -> Option<PutId> {
+    match doing {
+        Doing::Left => None,
+        Doing::Put(id) | Doing::Delete(id, _) | Doing::Repeat(id) => Some(id),
+    }
+}
+
+fn command_of(id: PutId, history: &History) -> Command {
+    let put = &history.puts[id];
+    let action = if put.is_delete {
+        PutAction::Delete
+    } else {
+        PutAction::Value(Value::plain(value_of(id, 0)), Ttl::Never)
+    };
+    Command::Put(command::Put {
+        target: history.keys[put.key].target.clone(),
+        action,
+        context: put.sent.clone().map_or(PutContext::Blind, PutContext::Seen),
+        request: put.request.as_deref().and_then(ClientRequestId::parse),
+        options: Options {
+            read: None,
+            write: Some(put.size),
+            strict: put.strict,
+            stale: false,
+            by_key: false,
+            is_bulk: false,
+            timeout_ms: Some(TIMEOUT_MS as u32),
+        },
+    })
+}

@@ -1,0 +1,95 @@
+//! One simulated host: its node, disk and clocks, and the faults that are at work on it.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::node::Node;
+use torc_core::protocol::effect::Input;
+
+use crate::rng::Rng;
+use crate::setup::Setup;
+use crate::world::clock::Clock;
+use crate::world::disk::Disk;
+use crate::world::handshakes::Transport;
+use crate::world::image::Image;
+use crate::world::membership::Standing;
+use crate::world::presence::Told;
+
+/// One machine.
+#[derive(Debug)]
+pub(crate) struct Host {
+    /// Of its node; 0 until it has joined.
+    pub id: NodeId,
+    /// What it is to its operator.
+    pub standing: Standing,
+    /// The running node.
+    pub node: Option<Node>,
+    /// Outlives the node.
+    pub disk: Disk,
+    pub clock: Clock,
+    /// How its process is configured. It counts only in runs with handshakes.
+    pub transport: Transport,
+    /// Its disk has been full at some time.
+    pub was_full: bool,
+    /// What its node has told it for its clients.
+    pub told: Told,
+    /// Counts starts: news for an earlier one is dropped.
+    pub boot: u32,
+    /// The process is paused; what comes in waits.
+    pub is_paused: bool,
+    /// No client is let in: it is being stopped.
+    pub is_closed: bool,
+    /// A node of another cluster gets the writes that are sent to it.
+    pub has_stranger: bool,
+    /// Its pulls and their replies name no rate, as those of release 0.3.0.
+    pub names_no_rates: bool,
+    /// The cluster group's messages reach it so much later, in microseconds.
+    pub hears_late_us: u64,
+    /// When the process was last paused, or started.
+    pub undisturbed_since_us: u64,
+    /// Its disk was replaced by an older copy, or lied.
+    pub has_old_disk: bool,
+    /// An old copy of its disk.
+    pub copy: Option<Image>,
+    /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
+    pub(super) ring_awaited: u64,
+    pub(super) inbox: VecDeque<Input>,
+    pub(super) tick_at_us: u64,
+    pub(super) requests: BTreeSet<RequestId>,
+}
+
+impl Host {
+    /// A spare host with an empty disk, and a clock that is off by a random amount.
+    pub(super) fn new(setup: &Setup, rng: &mut Rng) -> Self {
+        let skew = rng.below(setup.skew_ms_max + 1) as i64;
+        let drift = rng.below(2 * setup.drift_ppm_max + 1) as i64 - setup.drift_ppm_max as i64;
+        Self {
+            id: NodeId(0),
+            standing: Standing::Spare,
+            node: None,
+            disk: Disk::default(),
+            clock: Clock {
+                offset_ms: skew,
+                drift_ppm: drift,
+                origin_us: 0,
+                booted_us: 0,
+            },
+            transport: Transport::Plain,
+            was_full: false,
+            told: Told::default(),
+            boot: 0,
+            is_paused: false,
+            is_closed: false,
+            has_stranger: false,
+            names_no_rates: false,
+            hears_late_us: 0,
+            undisturbed_since_us: 0,
+            has_old_disk: false,
+            copy: None,
+            ring_awaited: 0,
+            inbox: VecDeque::new(),
+            tick_at_us: u64::MAX,
+            requests: BTreeSet::new(),
+        }
+    }
+}

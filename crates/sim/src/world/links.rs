@@ -1,0 +1,93 @@
+//! Connections between hosts. Each end learns in its own time that one has opened or broken.
+
+use torc_core::protocol::effect::Input;
+
+use crate::world::World;
+use crate::world::events::Event;
+use crate::world::network::End;
+
+impl World {
+    /// Connects two hosts, if both run and nothing keeps them apart.
+    pub(crate) fn connect(&mut self, a: usize, b: usize) {
+        let both_run = self.hosts[a].node.is_some() && self.hosts[b].node.is_some();
+        if !both_run || self.network.is_severed(a, b) {
+            return;
+        }
+        if self.handshakes.is_some() {
+            self.call_member(a, b);
+            self.call_member(b, a);
+        } else {
+            self.open_link(a, b);
+        }
+    }
+
+    /// Each end hears of the new connection in its own time.
+    pub(super) fn open_link(&mut self, a: usize, b: usize) {
+        self.generation += 1;
+        let generation = self.generation;
+        for (host, peer) in [(a, b), (b, a)] {
+            let at = self.now_us + self.rng.between(100, 30_000);
+            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
+            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, generation, true));
+        }
+    }
+
+    /// Breaks the connection of two hosts; each end hears of it in its own time.
+    pub(crate) fn disconnect(&mut self, a: usize, b: usize) {
+        for (host, peer) in [(a, b), (b, a)] {
+            self.break_end(host, peer);
+        }
+    }
+
+    pub(super) fn on_link(&mut self, host: usize, boot: u32, peer: usize, peer_boot: u32, generation: u32, up: bool) {
+        if self.hosts[host].boot != boot || self.hosts[host].node.is_none() {
+            return;
+        }
+        let end = self.network.end(host, peer);
+        let node = self.hosts[peer].id;
+        if !up {
+            if end.is_up && end.generation == generation {
+                self.network.set_end(
+                    host,
+                    peer,
+                    End {
+                        is_up: false,
+                        generation,
+                    },
+                );
+                self.step(host, Input::Peer { node, up: false });
+            }
+            return;
+        }
+        let is_current = self.hosts[peer].boot == peer_boot && self.hosts[peer].node.is_some();
+        if !is_current
+            || !self.knows(host, peer)
+            || !self.knows(peer, host)
+            || self.network.is_severed(host, peer)
+            || end.generation >= generation
+        {
+            return;
+        }
+        if end.is_up {
+            self.step(host, Input::Peer { node, up: false });
+        }
+        self.network.set_end(
+            host,
+            peer,
+            End {
+                is_up: true,
+                generation,
+            },
+        );
+        self.step(host, Input::Peer { node, up: true });
+    }
+
+    pub(super) fn break_end(&mut self, host: usize, peer: usize) {
+        let end = self.network.end(host, peer);
+        if end.is_up {
+            let at = self.now_us + self.rng.log_between(500, 2_000_000);
+            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
+            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, end.generation, false));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! What the world reports to the driver of a run after each event, for its clients and checkers.
+
+use std::sync::Arc;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::storage::HintMemory;
+use torc_core::protocol::effect::Notice;
+
+use crate::world::disk::Changed;
+use crate::world::image::Records;
+
+/// Something that those outside a node can see, or that checkers must know.
+#[derive(Debug)]
+pub(crate) enum Happening {
+    /// A client's request is answered.
+    Replied(RequestId, Outcome),
+    /// The node that had a client's request is gone.
+    HungUp(RequestId),
+    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which
+    /// puts read first.
+    Asked(RecordKey, Arc<Record>),
+    /// A record changed in a store.
+    Applied(usize, Changed),
+    /// A host has stored a hint.
+    Kept(usize, Changed),
+    /// A record was removed from a store; this is what it was.
+    Removed(usize, RecordKey, Arc<Record>),
+    /// A host has dropped a hint.
+    Delivered(usize, HintMemory),
+    /// A host lost some of what it was believed to hold.
+    Lost {
+        host: usize,
+        /// What it was believed to hold.
+        before: Records,
+        /// Hints that it was believed to keep and has lost, as they were.
+        hints: Vec<RecordKey>,
+        /// What it knows of that.
+        loss: Loss,
+    },
+    /// A node's notice to its operator.
+    Noticed(usize, Notice),
+    /// The ring has changed.
+    Moved,
+}
+
+/// What a host knows of what it has lost.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Loss {
+    /// It rebuilds, or knows that a record is damaged.
+    Known,
+    /// Its disk had lied about syncs: of synced buckets it knows nothing.
+    Lied,
+    /// Its disk is an older copy: it knows nothing until a peer tells it.
+    Replaced,
+}
