@@ -2,8 +2,6 @@
 //! nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches
 //! the key again. So no later write hides a resurrected value.
 
-use std::collections::BTreeMap;
-
 use torc_core::base::id::{ClientRequestId, RequestId};
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{self, Command, Options, PutAction, PutContext, Ttl};
@@ -14,8 +12,9 @@ use crate::history::History;
 use crate::history::puts::{Fate, PutId, PutTrace};
 use crate::history::reads::value_of;
 use crate::rng::Rng;
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 /// A separate random stream.
 const STREAM: u64 = 21;
@@ -30,7 +29,6 @@ const KEYS_MAX: usize = 24;
 
 #[derive(Debug)]
 struct Busy {
-    request: RequestId,
     host: usize,
     sent_us: u64,
 }
@@ -49,17 +47,11 @@ enum Doing {
     Repeat(PutId),
 }
 
-#[derive(Debug, Default)]
-struct Client {
-    wait: u64,
-    busy: Option<Busy>,
-    doing: Doing,
-}
-
 #[derive(Debug)]
 pub(crate) struct Leavers {
-    clients: Vec<Client>,
-    asked: BTreeMap<RequestId, usize>,
+    /// By client.
+    doing: Vec<Doing>,
+    closed_loop: ClosedLoop<Busy>,
     keys: usize,
     rng: Rng,
     until_us: u64,
@@ -71,13 +63,14 @@ impl Leavers {
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         let count = if world.setup.has_leavers { CLIENTS } else { 0 };
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Leaver);
         for client in 0..count {
             let at = 400_000 + rng.below(1_000_000);
-            world.schedule(at, Event::Outside(Alarm::Leaver(client, 0)));
+            closed_loop.wake_at(client, at, world);
         }
         Self {
-            clients: (0..count).map(|_| Client::default()).collect(),
-            asked: BTreeMap::new(),
+            doing: vec![Doing::default(); count],
+            closed_loop,
             keys: 0,
             rng,
             until_us,
@@ -87,7 +80,7 @@ impl Leavers {
     /// True once nobody waits for anything.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
-        self.clients.iter().all(|client| client.busy.is_none())
+        self.closed_loop.are_idle()
     }
 
     /// A client's wait is over.
@@ -98,12 +91,11 @@ impl Leavers {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        if self.clients[client].wait != wait {
+        if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.clients[client].busy.take() {
+        if let Some(busy) = self.closed_loop.take(client) {
             bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world)?;
-            self.asked.remove(&busy.request);
             self.on_failed(client, Fate::Unknown, history, world);
         } else if world.now_us < self.until_us {
             self.ask(client, history, world);
@@ -113,8 +105,8 @@ impl Leavers {
 
     /// A node hung up.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
-        if let Some(client) = self.asked.remove(&request) {
-            self.clients[client].busy = None;
+        if let Some(client) = self.closed_loop.client_of(request) {
+            self.closed_loop.take(client);
             self.on_failed(client, Fate::Unknown, history, world);
         }
     }
@@ -127,8 +119,8 @@ impl Leavers {
         history: &mut History,
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
-        let client = self.asked.remove(&request)?;
-        let busy = self.clients[client].busy.take()?;
+        let client = self.closed_loop.client_of(request)?;
+        let busy = self.closed_loop.take(client)?;
         let in_time = bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world);
         Some(in_time.and_then(|()| match outcome {
             Outcome::Written(written) => self.on_written(client, busy.host, &written.context, history, world),
@@ -152,12 +144,12 @@ impl Leavers {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        let doing = self.clients[client].doing;
+        let doing = self.doing[client];
         let Some(id) = put_of(doing) else { return Ok(()) };
         history.end(id, Fate::Acknowledged, Some(answer.clone()), world);
         acknowledged::check(history, id, host, None, world)?;
         request_ids::check_answers(history, id)?;
-        self.clients[client].doing = match doing {
+        self.doing[client] = match doing {
             Doing::Put(id) => {
                 let delete = history.begin(PutTrace {
                     is_delete: true,
@@ -175,10 +167,10 @@ impl Leavers {
     }
 
     fn on_failed(&mut self, client: usize, fate: Fate, history: &mut History, world: &mut World) {
-        if let Some(id) = put_of(self.clients[client].doing) {
+        if let Some(id) = put_of(self.doing[client]) {
             history.end(id, fate, None, world);
             if history.puts[id].attempts >= ATTEMPTS_MAX {
-                self.clients[client].doing = Doing::Left;
+                self.doing[client] = Doing::Left;
             }
         }
         self.rest(client, world);
@@ -187,17 +179,11 @@ impl Leavers {
     /// Mostly at once: what made the first attempt fail has not ended yet.
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us = self.rng.log_between(0, 1_000_000);
-        self.wait(client, world.now_us + 1 + think_us, world);
-    }
-
-    fn wait(&mut self, client: usize, at_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let wait = self.clients[client].wait;
-        world.schedule(at_us, Event::Outside(Alarm::Leaver(client, wait)));
+        self.closed_loop.wake_at(client, world.now_us + 1 + think_us, world);
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
-        let Some(id) = put_of(self.clients[client].doing).or_else(|| self.begin(client, history, world)) else {
+        let Some(id) = put_of(self.doing[client]).or_else(|| self.begin(client, history, world)) else {
             return;
         };
         let host = self.rng.index(world.hosts.len());
@@ -211,9 +197,10 @@ impl Leavers {
         if put.fate != Fate::Acknowledged {
             put.fate = Fate::Pending;
         }
-        self.asked.insert(request, client);
-        self.clients[client].busy = Some(Busy { request, host, sent_us });
-        self.wait(client, sent_us + TIMEOUT_MS * 1_000 + PATIENCE_US, world);
+        self.closed_loop
+            .note_sent(client, Some(request), Busy { host, sent_us });
+        self.closed_loop
+            .wake_at(client, sent_us + TIMEOUT_MS * 1_000 + PATIENCE_US, world);
     }
 
     /// Goes on to the next key, if there is one.
@@ -226,7 +213,7 @@ impl Leavers {
         self.keys += 1;
         let put = self.draw_put(key, history, world);
         let id = history.begin(put);
-        self.clients[client].doing = Doing::Put(id);
+        self.doing[client] = Doing::Put(id);
         Some(id)
     }
 

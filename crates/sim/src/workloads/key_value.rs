@@ -21,8 +21,9 @@ use crate::history::keys::Key;
 use crate::history::puts::{Fate, KeyId, PutId, PutTrace};
 use crate::history::reads::{Shown, value_of};
 use crate::rng::Rng;
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 /// How long a client waits beyond a request's timeout before it hangs up, in microseconds.
 const PATIENCE_US: u64 = 2_000_000;
@@ -57,7 +58,6 @@ enum Part {
 
 #[derive(Clone, Debug)]
 struct Busy {
-    request: RequestId,
     host: usize,
     sent_us: u64,
     timeout_ms: u64,
@@ -67,9 +67,6 @@ struct Busy {
 
 #[derive(Debug, Default)]
 struct Client {
-    /// Counts waits, so that an alarm for an old one is known.
-    wait: u64,
-    busy: Option<Busy>,
     tokens: BTreeMap<KeyId, Token>,
     retry: Option<PutId>,
 }
@@ -77,7 +74,7 @@ struct Client {
 #[derive(Debug)]
 pub(crate) struct Clients {
     clients: Vec<Client>,
-    asked: BTreeMap<RequestId, usize>,
+    closed_loop: ClosedLoop<Busy>,
     /// The last token anybody had of each key.
     shared: BTreeMap<KeyId, Token>,
     reads: Vec<Vec<StrictRead>>,
@@ -95,13 +92,14 @@ impl Clients {
     pub(crate) fn new(world: &mut World, history: &History, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, 4);
         let clients: Vec<Client> = (0..world.setup.load.clients).map(|_| Client::default()).collect();
-        for index in 0..clients.len() {
+        let mut closed_loop = ClosedLoop::new(clients.len(), Alarm::Client);
+        for client in 0..clients.len() {
             let at = 300_000 + rng.below(1_000_000);
-            world.schedule(at, Event::Outside(Alarm::Client(index, 0)));
+            closed_loop.wake_at(client, at, world);
         }
         Self {
             clients,
-            asked: BTreeMap::new(),
+            closed_loop,
             shared: BTreeMap::new(),
             reads: history.keys.iter().map(|_| Vec::new()).collect(),
             rng,
@@ -114,7 +112,7 @@ impl Clients {
     /// True once nobody waits for anything.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
-        self.clients.iter().all(|client| client.busy.is_none())
+        self.closed_loop.are_idle()
     }
 
     /// A client's wait is over.
@@ -125,12 +123,11 @@ impl Clients {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        if self.clients[client].wait != wait {
+        if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.clients[client].busy.take() {
+        if let Some(busy) = self.closed_loop.take(client) {
             bounds::check_time(busy.host, busy.sent_us, busy.timeout_ms, world)?;
-            self.asked.remove(&busy.request);
             self.on_silence(client, &busy, history, world);
             self.rest(client, world);
             return Ok(());
@@ -143,10 +140,10 @@ impl Clients {
 
     /// A node hung up.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
-        let Some(client) = self.asked.remove(&request) else {
+        let Some(client) = self.closed_loop.client_of(request) else {
             return;
         };
-        if let Some(busy) = self.clients[client].busy.take() {
+        if let Some(busy) = self.closed_loop.take(client) {
             self.on_silence(client, &busy, history, world);
             self.rest(client, world);
         }
@@ -160,10 +157,10 @@ impl Clients {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        let Some(client) = self.asked.remove(&request) else {
+        let Some(client) = self.closed_loop.client_of(request) else {
             return Ok(());
         };
-        let Some(busy) = self.clients[client].busy.take() else {
+        let Some(busy) = self.closed_loop.take(client) else {
             return Ok(());
         };
         bounds::check_time(busy.host, busy.sent_us, busy.timeout_ms, world)?;
@@ -301,13 +298,7 @@ impl Clients {
         let think_us_max = world.setup.load.think_us_max;
         let think_us = self.rng.log_between(0, think_us_max);
         let at = (world.now_us + think_us + 1).next_multiple_of(world.setup.load.tick_us);
-        self.wait(client, at, world);
-    }
-
-    fn wait(&mut self, client: usize, at_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let wait = self.clients[client].wait;
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, wait)));
+        self.closed_loop.wake_at(client, at, world);
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
@@ -339,16 +330,16 @@ impl Clients {
             self.rest(client, world);
             return;
         };
-        self.asked.insert(request, client);
-        self.clients[client].busy = Some(Busy {
-            request,
+        let busy = Busy {
             host,
             sent_us,
             timeout_ms,
             is_batch,
             parts,
-        });
-        self.wait(client, sent_us + timeout_ms * 1_000 + PATIENCE_US, world);
+        };
+        self.closed_loop.note_sent(client, Some(request), busy);
+        self.closed_loop
+            .wake_at(client, sent_us + timeout_ms * 1_000 + PATIENCE_US, world);
     }
 
     fn draw(

@@ -3,8 +3,6 @@
 //! After an unknown outcome it goes on with a new key. Sometimes one clears the whole bucket: then the other's key is
 //! gone as well, unless a command on it was in flight at the same time.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::Wall;
@@ -18,10 +16,12 @@ use crate::checkers::{Violation, bounds};
 use crate::history::History;
 use crate::history::puts::{Fate, Flush};
 use crate::rng::Rng;
+use crate::setup::FaultKind;
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 use crate::world::data_centres::answers_of;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 const CLIENTS: usize = 2;
 const TIMEOUT_MS: u32 = 1_000;
@@ -43,7 +43,6 @@ enum Expected {
 
 #[derive(Debug)]
 struct Busy {
-    request: RequestId,
     host: usize,
     sent_us: u64,
     asked: String,
@@ -57,10 +56,8 @@ struct Busy {
 
 #[derive(Debug, Default)]
 struct Client {
-    wait: u64,
     key: u64,
     model: RedisKey,
-    busy: Option<Busy>,
     told: Vec<String>,
     /// It was being asked something while another client cleared the bucket.
     overlaps: bool,
@@ -73,7 +70,7 @@ struct Client {
 #[derive(Debug)]
 pub(crate) struct RedisClients {
     clients: Vec<Client>,
-    asked: BTreeMap<RequestId, usize>,
+    closed_loop: ClosedLoop<Busy>,
     bucket: BucketId,
     /// Only replicas count. In some runs fallbacks count too, and nothing is expected of what is read.
     is_strict: bool,
@@ -96,16 +93,17 @@ impl RedisClients {
         let bucket = world.setup.buckets[1].clone();
         let n = world.setup.copies(&bucket);
         let mut rng = Rng::new(world.setup.seed, 6);
+        let mut closed_loop = ClosedLoop::new(CLIENTS, Alarm::Redis);
         for client in 0..CLIENTS {
             let at = 400_000 + rng.below(1_000_000);
-            world.schedule(at, Event::Outside(Alarm::Redis(client, 0)));
+            closed_loop.wake_at(client, at, world);
         }
         let is_strict = !world.setup.seed.is_multiple_of(4);
         let is_quorate = is_strict && answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
         Self {
             is_strict,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
-            asked: BTreeMap::new(),
+            closed_loop,
             bucket: bucket.id,
             is_quorate,
             is_exact: is_quorate,
@@ -120,7 +118,7 @@ impl RedisClients {
     /// True once nobody waits for anything.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
-        self.clients.iter().all(|client| client.busy.is_none())
+        self.closed_loop.are_idle()
     }
 
     /// A client's wait is over.
@@ -131,12 +129,11 @@ impl RedisClients {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        if self.clients[client].wait != wait {
+        if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.clients[client].busy.take() {
+        if let Some(busy) = self.closed_loop.take(client) {
             bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world)?;
-            self.asked.remove(&busy.request);
             self.on_silence(client, &busy, history, world);
             self.rest(client, world);
         } else if world.now_us < self.until_us && self.clients[client].key < KEYS_MAX {
@@ -147,8 +144,8 @@ impl RedisClients {
 
     /// A node hung up.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
-        if let Some(client) = self.asked.remove(&request) {
-            if let Some(busy) = self.clients[client].busy.take() {
+        if let Some(client) = self.closed_loop.client_of(request) {
+            if let Some(busy) = self.closed_loop.take(client) {
                 self.on_silence(client, &busy, history, world);
             }
             self.rest(client, world);
@@ -181,8 +178,8 @@ impl RedisClients {
         history: &mut History,
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
-        let client = self.asked.remove(&request)?;
-        let busy = self.clients[client].busy.take()?;
+        let client = self.closed_loop.client_of(request)?;
+        let busy = self.closed_loop.take(client)?;
         let judged =
             bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| match busy.flush {
                 Some(flush) => self.judge_flush(client, flush, outcome, history, world),
@@ -267,8 +264,7 @@ impl RedisClients {
             // It may hide, at any time from now on, whatever is stamped by a slower clock.
             Fate::Unknown | Fate::Pending => self.is_exact = false,
         }
-        let is_flushing = |client: &Client| client.busy.as_ref().is_some_and(|busy| busy.flush.is_some());
-        if !self.clients.iter().any(is_flushing) {
+        if !(0..CLIENTS).any(|client| self.is_flushing(client)) {
             self.clients.iter_mut().for_each(|client| client.overlaps = false);
         }
     }
@@ -282,9 +278,15 @@ impl RedisClients {
         this.doubt = None;
         this.is_cleared = false;
         // What is under way concerns the old key, unless it clears them all.
-        if let Some(busy) = this.busy.take_if(|busy| busy.flush.is_none()) {
-            self.asked.remove(&busy.request);
+        if !self.is_flushing(client) {
+            self.closed_loop.take(client);
         }
+    }
+
+    fn is_flushing(&self, client: usize) -> bool {
+        self.closed_loop
+            .details_of(client)
+            .is_some_and(|busy| busy.flush.is_some())
     }
 
     fn key(&self, client: usize) -> String {
@@ -293,13 +295,7 @@ impl RedisClients {
 
     fn rest(&mut self, client: usize, world: &mut World) {
         let at = world.now_us + 1 + self.rng.log_between(0, world.setup.load.think_us_max);
-        self.wait(client, at, world);
-    }
-
-    fn wait(&mut self, client: usize, at_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let wait = self.clients[client].wait;
-        world.schedule(at_us, Event::Outside(Alarm::Redis(client, wait)));
+        self.closed_loop.wake_at(client, at, world);
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
@@ -309,7 +305,7 @@ impl RedisClients {
             return;
         }
         let host = self.rng.index(world.hosts.len());
-        let has_jumps = world.setup.faults.contains(&crate::setup::FaultKind::ClockJump);
+        let has_jumps = world.setup.faults.contains(&FaultKind::ClockJump);
         let key = self.key(client);
         let target = Target {
             bucket: self.bucket,
@@ -351,8 +347,8 @@ impl RedisClients {
         let is_cleared = std::mem::take(&mut self.clients[client].is_cleared);
         self.begin(
             client,
+            request,
             Busy {
-                request,
                 host,
                 sent_us,
                 asked,
@@ -390,12 +386,12 @@ impl RedisClients {
             is_void: false,
         });
         for other in (0..self.clients.len()).filter(|&other| other != client) {
-            self.clients[other].overlaps |= self.clients[other].busy.is_some();
+            self.clients[other].overlaps |= self.closed_loop.request_of(other).is_some();
         }
         self.begin(
             client,
+            request,
             Busy {
-                request,
                 host,
                 sent_us,
                 asked: String::new(),
@@ -408,16 +404,12 @@ impl RedisClients {
         );
     }
 
-    fn begin(&mut self, client: usize, busy: Busy, world: &mut World) {
-        let flushes = |other: &(usize, &Client)| {
-            other.0 != client && other.1.busy.as_ref().is_some_and(|busy| busy.flush.is_some())
-        };
-        let overlaps = self.clients.iter().enumerate().any(|other| flushes(&other));
+    fn begin(&mut self, client: usize, request: RequestId, busy: Busy, world: &mut World) {
+        let overlaps = (0..CLIENTS).any(|other| other != client && self.is_flushing(other));
         self.clients[client].overlaps |= overlaps;
         let give_up_us = busy.sent_us + u64::from(TIMEOUT_MS) * 1_000 + PATIENCE_US;
-        self.asked.insert(busy.request, client);
-        self.clients[client].busy = Some(busy);
-        self.wait(client, give_up_us, world);
+        self.closed_loop.note_sent(client, Some(request), busy);
+        self.closed_loop.wake_at(client, give_up_us, world);
     }
 
     fn draw(&mut self, has_jumps: bool) -> Update {

@@ -20,8 +20,9 @@ use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::setup::kinds::RunKind;
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
@@ -30,9 +31,6 @@ const LOOSE_KEYS_MAX: usize = 200;
 
 #[derive(Clone, Default)]
 struct Client {
-    /// Counts its alarms. Only the last one holds.
-    wait: u64,
-    request: Option<RequestId>,
     /// The list that it has read last, the revision for it, and its length.
     watch: Option<(u8, u64, usize)>,
     /// The length that the list of its `Unchanged` must have.
@@ -54,6 +52,7 @@ pub(in crate::consistent) struct Clients {
     /// The checker's own command, and its outcome once it has ended.
     pub(super) asked: Option<(RequestId, Option<Outcome>)>,
     clients: Vec<Client>,
+    closed_loop: ClosedLoop<()>,
     rng: Rng,
     reads: u64,
     /// The calls that have written loose keys, or tried to.
@@ -63,7 +62,8 @@ pub(in crate::consistent) struct Clients {
 impl Clients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
-        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         let has_queues = !world.setup.kind.has_rescue() && world.setup.kind != RunKind::Flushes;
         Self {
             calls: Vec::new(),
@@ -77,6 +77,7 @@ impl Clients {
             tracker: Tracker::new(plan.first_call_us, world),
             asked: None,
             clients: vec![Client::default(); count],
+            closed_loop,
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
             puts: Vec::new(),
@@ -85,12 +86,12 @@ impl Clients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
-        self.clients[client].request = match world
+        let request = match world
             .setup
             .group
             .as_ref()
@@ -102,13 +103,14 @@ impl Clients {
             }
             None => self.send(host, steps, world),
         };
-        let patience_us = match self.clients[client].request {
+        self.closed_loop.note_sent(client, request, ());
+        let patience_us = match request {
             None => 10_000,
             // Impatient clients may send more transactions than a hot key can serve.
             Some(_) if world.setup.is_calm() => u64::from(TIMEOUT_MS) * 1_000,
             Some(_) => self.rng.between(200_000, 2_000_000),
         };
-        self.wake(client, patience_us, world);
+        self.closed_loop.wake_on_tick(client, patience_us, world);
     }
 
     /// `None` if nobody listens at that host.
@@ -169,18 +171,12 @@ impl Clients {
             world.split_meets(coverage::Event::Flush);
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
-        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+        if let Some(client) = self.closed_loop.client_of(request) {
             self.clients[client].learn(call, &self.jobs[call.number].steps)?;
             let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.wake(client, think_us, world);
+            self.closed_loop.wake_on_tick(client, think_us, world);
         }
         Ok(())
-    }
-
-    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
     }
 
     /// In a run about flushes, calls about loose keys and flushes take the place of those about leases, which a flush

@@ -17,8 +17,9 @@ use crate::languages::journal;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::consistent::GroupPlan;
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 const STREAM: u64 = 50;
 const TIMEOUT_MS: u32 = 5_000;
@@ -43,11 +44,8 @@ pub(super) struct Attempt {
 
 #[derive(Clone, Default)]
 struct Client {
-    /// Counts its alarms. Only the last one holds.
-    wait: u64,
     /// The attempt that it waits for, or will repeat.
     attempt: Option<Attempt>,
-    request: Option<RequestId>,
     sequel: Option<Request>,
 }
 
@@ -63,6 +61,7 @@ pub(crate) struct Clients {
     /// Attempts that are still on their way to a node.
     late: Vec<Attempt>,
     clients: Vec<Client>,
+    closed_loop: ClosedLoop<()>,
     draw: Draw,
     rng: Rng,
     /// As with the setting `dynamodb.stale_reads`.
@@ -74,7 +73,8 @@ pub(crate) struct Clients {
 impl Clients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
-        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         Self {
             calls: Vec::new(),
             attempts: Vec::new(),
@@ -83,6 +83,7 @@ impl Clients {
             only_reads_at: None,
             late: Vec::new(),
             clients: vec![Client::default(); count],
+            closed_loop,
             draw: Draw::new(plan, &world.setup),
             has_stale_reads: rng.percent(50),
             mishaps: rng.pick(&[0, 5, 20]),
@@ -92,7 +93,7 @@ impl Clients {
 
     /// A client makes its next attempt. The answer to its last one is still judged if it comes.
     pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
         if !self.late.is_empty() && self.rng.percent(10) {
@@ -108,9 +109,9 @@ impl Clients {
         } else {
             self.send(host, attempt, world)
         };
-        self.clients[client].request = request;
+        self.closed_loop.note_sent(client, request, ());
         let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.wake(client, patience_us, world);
+        self.closed_loop.wake_on_tick(client, patience_us, world);
     }
 
     fn next_attempt(&mut self, client: usize, host: usize) -> Attempt {
@@ -199,14 +200,14 @@ impl Clients {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
-        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+        if let Some(client) = self.closed_loop.client_of(request) {
             let Attempt { invocation, answer, .. } = &self.attempts[number];
             if let Some(answer) = answer.as_ref().filter(|_| !self.rng.percent(self.mishaps)) {
                 self.clients[client].attempt = None;
                 self.clients[client].sequel = self.draw.sequel(&self.invocations[*invocation].request, answer);
             }
             let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.wake(client, think_us, world);
+            self.closed_loop.wake_on_tick(client, think_us, world);
         }
         Ok(number)
     }
@@ -218,12 +219,6 @@ impl Clients {
             self.calls[number].about += &format!(" => {answer:?}");
             self.attempts[number].answer = Some(answer);
         }
-    }
-
-    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
     }
 }
 

@@ -16,17 +16,15 @@ use crate::consistent::whole::tracker::Tracker;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::{Alarm, Event};
+use crate::world::events::Alarm;
 
 const STREAM: u64 = 41;
 const TIMEOUT_MS: u32 = 5_000;
 
 #[derive(Clone, Default)]
 struct Client {
-    /// Counts its alarms. Only the last one holds.
-    wait: u64,
-    request: Option<RequestId>,
     watch: Option<Watch>,
     /// The fencing tokens of the locks that it has held.
     tokens: Vec<(String, i64)>,
@@ -41,6 +39,7 @@ pub(crate) struct Clients {
     pub(super) tracker: Tracker,
     pub(super) readers: Readers,
     clients: Vec<Client>,
+    closed_loop: ClosedLoop<()>,
     rng: Rng,
     reads: u64,
     stale_reads: u64,
@@ -50,11 +49,13 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
-        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         Self {
             calls: Vec::new(),
             open: BTreeMap::new(),
             clients: vec![Client::default(); count],
+            closed_loop,
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
             stale_reads: plan.stale_reads,
@@ -67,11 +68,12 @@ impl Clients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(crate) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
-        if let Some(request) = self.clients[client]
-            .request
+        if let Some(request) = self
+            .closed_loop
+            .request_of(client)
             .filter(|_| !world.setup.is_calm() && self.rng.percent(50))
             && let Some(number) = self.open.get(&request)
         {
@@ -79,11 +81,10 @@ impl Clients {
         }
         let host = self.rng.index(world.hosts.len());
         let (shape, orders) = self.draw(client, host, world);
-        self.clients[client].request = self.send(host, shape, orders, world);
-        let patience_us = self.clients[client]
-            .request
-            .map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.wake(client, patience_us, world);
+        let request = self.send(host, shape, orders, world);
+        self.closed_loop.note_sent(client, request, ());
+        let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.closed_loop.wake_on_tick(client, patience_us, world);
     }
 
     /// `None` if nobody listens at that host.
@@ -133,18 +134,12 @@ impl Clients {
             u64::from(TIMEOUT_MS) + wait_ms(&call.shape),
             world,
         )?;
-        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+        if let Some(client) = self.closed_loop.client_of(request) {
             self.clients[client].learn(call);
             let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.wake(client, think_us, world);
+            self.closed_loop.wake_on_tick(client, think_us, world);
         }
         Ok(())
-    }
-
-    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
     }
 
     fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
