@@ -206,7 +206,8 @@ fn groups_command() -> ExitCode {
     use torc_sim::measure::groups::{Client, steps_for_a_write};
     for (nodes, groups) in [(3, 36), (9, 36), (3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
         for client in [Client::Plain, Client::Cluster] {
-            let (busiest, all) = steps_for_a_write(nodes, groups, client, 20_000);
+            let steps = steps_for_a_write(nodes, groups, client, 20_000);
+            let (busiest, all) = (steps.at_busiest_node, steps.at_all_nodes);
             println!(
                 "{nodes:>3} nodes, {groups:>3} groups, {client:?} client: {busiest:.3} steps for a write at the \
                  busiest, {all:.1} at all"

@@ -10,6 +10,7 @@ use torc_core::protocol::effect::Notice;
 use crate::available::Run;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
+use crate::history::keys::{CleanedUp, HandedOver};
 use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::observations::{Happening, Loss};
@@ -71,7 +72,8 @@ impl Run {
                 if let Some(key) = self.history.key_of(&hint.key)
                     && self.world.is_removed(self.world.index_of(hint.replica))
                 {
-                    self.history.keys[key].handed_over.push((host, hint.record));
+                    let record = hint.record;
+                    self.history.keys[key].handed_over.push(HandedOver { host, record });
                 }
                 Ok(())
             }
@@ -130,7 +132,8 @@ impl Run {
                 .all(|replica| replica.node != this.id)
         {
             if let Some(key) = self.history.key_of(&name) {
-                self.history.keys[key].cleared_out.push((self.world.now_us, record));
+                let at_us = self.world.now_us;
+                self.history.keys[key].cleared_out.push(CleanedUp { at_us, record });
             }
             return Ok(());
         }

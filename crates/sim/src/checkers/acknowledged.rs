@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use crate::checkers::Violation;
 use crate::history::History;
 use crate::history::puts::PutId;
-use crate::world::{World, data_centres};
+use crate::world::World;
+use crate::world::data_centres::{self, QuorumShare};
 
 /// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its
 /// answer names.
@@ -40,10 +41,10 @@ pub(crate) fn check(
         .replicas_known_to(asked, world)
         .filter(|known| is_without_replicas && known.len() < key.replicas.len());
     // A batch is answered when its last part ends. This part may have ended before the key got more replicas.
-    let mut grown = key.grown.iter().filter(|grown| grown.0 >= put.started_us);
+    let mut grown = key.grown.iter().filter(|grown| grown.at_us >= put.started_us);
     let then = grown
-        .find(|grown| Some(grown.1.len() as u8) == part_n)
-        .map(|grown| &grown.1);
+        .find(|grown| Some(grown.replicas_before.len() as u8) == part_n)
+        .map(|grown| &grown.replicas_before);
     let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.replicas), asked, dcs);
     if asks.is_empty() {
         let what = format!(
@@ -52,7 +53,7 @@ pub(crate) fn check(
         );
         return Violation::new("acknowledged", what);
     }
-    for (dc, count) in asks {
+    for QuorumShare { dc, count } in asks {
         let is_there = |host: &usize| dc.is_none_or(|dc| data_centres::dc_of(*host, dcs) == dc);
         // By the end of such a batch the key may have fewer replicas than the part needed. Then each of them must hold
         // it.
@@ -69,8 +70,8 @@ pub(crate) fn check(
         let earlier = key
             .handed_over
             .iter()
-            .filter(|(host, hint)| !key.replicas.contains(host) && history.holds(id, Some(hint)));
-        let fallbacks = BTreeSet::from_iter(fallbacks.chain(earlier.map(|hint| hint.0)));
+            .filter(|hint| !key.replicas.contains(&hint.host) && history.holds(id, Some(&hint.record)));
+        let fallbacks = BTreeSet::from_iter(fallbacks.chain(earlier.map(|hint| hint.host)));
         let holders = replicas + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(

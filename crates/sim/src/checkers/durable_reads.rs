@@ -37,8 +37,8 @@ pub(crate) fn check(
             })
         };
         // Replaced and pruned since, or cleaned up while the answer was in flight.
-        let mut cleared = key.cleared_out.iter().filter(|copy| copy.0 >= sent_us);
-        let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.1)));
+        let mut cleared = key.cleared_out.iter().filter(|copy| copy.at_us >= sent_us);
+        let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.record)));
         if !is_durable && !is_kept() && !is_gone() {
             return Violation::new(
                 "durable reads",

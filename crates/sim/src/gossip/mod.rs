@@ -121,7 +121,9 @@ pub struct GossipSim {
     order: u64,
     rng: Rng,
     seed: u64,
-    measured: (u64, u64),
+    /// How many messages were encoded, to learn their size.
+    measured_messages: u64,
+    measured_bytes: u64,
     index_of: BTreeMap<NodeId, usize>,
 }
 
@@ -146,7 +148,8 @@ impl GossipSim {
             order: 0,
             rng: Rng::new(seed, 4),
             seed,
-            measured: (0, 0),
+            measured_messages: 0,
+            measured_bytes: 0,
             index_of: (0..nodes).map(|index| (node_of(index), index)).collect(),
         };
         for index in 0..nodes {
@@ -175,7 +178,7 @@ impl GossipSim {
     /// The mean length of a message with all that goes around it, in bytes, and how many a node sends a second.
     #[must_use]
     pub(crate) fn bytes_a_message(&self) -> f64 {
-        self.measured.1 as f64 / self.measured.0.max(1) as f64
+        self.measured_bytes as f64 / self.measured_messages.max(1) as f64
     }
 
     /// Restarts a node.
@@ -312,8 +315,8 @@ impl GossipSim {
     fn send(&mut self, from: usize, to: usize, message: &GossipMessage) {
         self.messages += 1;
         if self.messages.is_multiple_of(MEASURED_ONE_OF) {
-            self.measured.0 += 1;
-            self.measured.1 += frame_bytes(message);
+            self.measured_messages += 1;
+            self.measured_bytes += frame_bytes(message);
         }
         if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.weather.loss_per_mille) {
             return;

@@ -27,8 +27,8 @@ pub(crate) struct Key {
     pub replicas: Vec<usize>,
     /// Hosts of its fallbacks. Where the ring changes, any host may still keep a hint.
     pub fallbacks: Vec<usize>,
-    /// When it got one replica more, and its replicas before that.
-    pub grown: Vec<(u64, Vec<usize>)>,
+    /// Each time that it got more replicas.
+    pub grown: Vec<Growth>,
     /// Since when one of its replicas is changing.
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
@@ -38,14 +38,35 @@ pub(crate) struct Key {
     /// When a replica last lost something of it.
     pub lost_at_us: Option<u64>,
     /// Records that hosts have cleaned up because they were no replicas, and when.
-    pub cleared_out: Vec<(u64, Arc<Record>)>,
+    pub cleared_out: Vec<CleanedUp>,
     /// Hints for removed replicas that these hosts have handed to the other replicas.
-    pub handed_over: Vec<(usize, Arc<Record>)>,
+    pub handed_over: Vec<HandedOver>,
     /// Client request ids used so far.
     pub request_ids: usize,
     /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
     /// theirs may come back.
     pub pruned: BTreeSet<(usize, ActorId)>,
+}
+
+/// A moment at which a key got more replicas.
+#[derive(Debug)]
+pub(crate) struct Growth {
+    pub at_us: u64,
+    pub replicas_before: Vec<usize>,
+}
+
+/// A record that a host has deleted because it is no replica of it.
+#[derive(Debug)]
+pub(crate) struct CleanedUp {
+    pub at_us: u64,
+    pub record: Arc<Record>,
+}
+
+/// A hint for a removed replica, which `host` has delivered to the other replicas.
+#[derive(Debug)]
+pub(crate) struct HandedOver {
+    pub host: usize,
+    pub record: Arc<Record>,
 }
 
 impl Key {

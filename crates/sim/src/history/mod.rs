@@ -24,7 +24,7 @@ use torc_core::model::key::RecordKey;
 use crate::history::contexts::{covers, own_dots, short};
 use crate::history::keys::Key;
 use crate::history::lookup::Lookup;
-use crate::history::puts::{Fate, Flush, KeyId, PutId, PutTrace, order_of};
+use crate::history::puts::{Fate, Flush, KeyId, LwwRank, PutId, PutTrace};
 use crate::history::reads::payload_of;
 use crate::history::stamps::Stamp;
 use crate::world::World;
@@ -150,7 +150,7 @@ impl History {
                 if let Some(put) = payload_of(&record.payload)
                     && let Some(put) = self.puts.get_mut(put)
                 {
-                    put.timestamps.insert(order_of(record.timestamp));
+                    put.timestamps.insert(LwwRank::of(record.timestamp));
                 }
             }
         }
@@ -233,9 +233,9 @@ impl History {
             None => false,
             Some(Record::Siblings(record)) => put.dots.iter().any(|&dot| covers(&record.seen, dot)),
             Some(Record::Lww(record)) => put.clock().is_some_and(|clock| {
-                let answered = put.timestamps.iter().rev().find(|timestamp| timestamp.0 == clock.0);
-                let stands = order_of(record.timestamp);
-                answered.map_or(stands.0 >= clock.0, |answered| stands >= *answered)
+                let answered = put.timestamps.iter().rev().find(|rank| rank.clock == clock.0);
+                let stands = LwwRank::of(record.timestamp);
+                answered.map_or(stands.clock >= clock.0, |answered| stands >= *answered)
             }),
         }
     }

@@ -68,7 +68,7 @@ pub(crate) struct PutTrace {
     /// Dots under which it was seen in a store, or which its answers name.
     pub dots: BTreeSet<Dot>,
     /// Timestamps under which its value was seen in a store (lww).
-    pub timestamps: BTreeSet<Order>,
+    pub timestamps: BTreeSet<LwwRank>,
     /// Every copy that was promised is gone by a fault that no store can survive.
     pub is_void: bool,
     /// It was dead, and a replica has collected it.
@@ -153,16 +153,25 @@ pub(crate) struct Flush {
     pub is_void: bool,
 }
 
-/// What orders lww writes: clock, then the actor's node, actor epoch and key epoch, then its counter.
-pub(crate) type Order = (u64, u32, u64, u64, u64);
+/// The rank of a write in an lww bucket. The fields are in the order in which they decide.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct LwwRank {
+    pub clock: u64,
+    node: u32,
+    actor_epoch: u64,
+    key_epoch: u64,
+    counter: u64,
+}
 
-pub(super) fn order_of(timestamp: Timestamp) -> Order {
-    let actor = timestamp.dot.actor;
-    (
-        timestamp.hlc.0,
-        actor.node.0,
-        actor.actor_epoch.0,
-        actor.key_epoch,
-        timestamp.dot.counter,
-    )
+impl LwwRank {
+    pub(super) fn of(timestamp: Timestamp) -> Self {
+        let actor = timestamp.dot.actor;
+        Self {
+            clock: timestamp.hlc.0,
+            node: actor.node.0,
+            actor_epoch: actor.actor_epoch.0,
+            key_epoch: actor.key_epoch,
+            counter: timestamp.dot.counter,
+        }
+    }
 }

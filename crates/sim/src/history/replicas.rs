@@ -3,7 +3,7 @@
 use torc_core::model::quorum::QuorumSize;
 
 use crate::history::History;
-use crate::history::keys::Key;
+use crate::history::keys::{Growth, Key};
 use crate::history::puts::KeyId;
 use crate::world::World;
 use crate::world::data_centres::{self, answers_of};
@@ -16,7 +16,7 @@ impl Key {
             _ if dcs == 1 => answers_of(size, self.n),
             Some(host) => data_centres::asks(size, &self.replicas, host, dcs)
                 .iter()
-                .map(|ask| ask.1)
+                .map(|ask| ask.count)
                 .sum(),
             None => data_centres::least(size, &self.replicas, dcs),
         }
@@ -43,7 +43,10 @@ impl History {
         let has_changed =
             before.len() != key.replicas.len() || before.iter().any(|replica| !key.replicas.contains(replica));
         if before.len() < key.replicas.len() {
-            key.grown.push((world.now_us, before.clone()));
+            key.grown.push(Growth {
+                at_us: world.now_us,
+                replicas_before: before,
+            });
         }
         key.fallbacks = match world.setup.ring {
             Some(_) => (0..world.hosts.len()).collect(),

@@ -26,12 +26,19 @@ pub enum Client {
     Cluster,
 }
 
-/// The steps of the state machine for one `SET` of a random key: at the busiest node, and at all.
+/// The mean number of steps of the state machine for one write.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteSteps {
+    pub at_busiest_node: f64,
+    pub at_all_nodes: f64,
+}
+
+/// Counts the steps that a `SET` of a random key takes.
 ///
 /// # Panics
 /// If one fails.
 #[must_use]
-pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64) -> (f64, f64) {
+pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64) -> WriteSteps {
     let member = |number| Member {
         features: features::ALL,
         ..Member::named(&format!("n{number}"))
@@ -61,7 +68,10 @@ pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64)
         assert!(matches!(outcome, Some(Outcome::Replies(..))), "{outcome:?}");
     }
     let steps = (calm.steps_by_node.iter().zip(before)).map(|(now, before)| (now - before) as f64 / writes as f64);
-    (steps.clone().fold(0.0, f64::max), steps.sum())
+    WriteSteps {
+        at_busiest_node: steps.clone().fold(0.0, f64::max),
+        at_all_nodes: steps.sum(),
+    }
 }
 
 fn owner(calm: &Calm, asked: usize, slot: u16) -> usize {

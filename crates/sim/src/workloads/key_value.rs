@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, RequestId};
-use torc_core::model::causality::Value;
+use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
     self, Batch, Command, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
 };
@@ -43,17 +43,25 @@ const TTL_LONG_MS: u64 = 315_360_000_000;
 /// A context and what its owner was shown.
 #[derive(Clone, Debug)]
 struct Token {
-    context: torc_core::model::causality::ClientContext,
+    context: ClientContext,
     saw: Vec<PutId>,
 }
 
 /// One thing that was asked.
 #[derive(Clone, Debug)]
 enum Part {
-    Get { key: KeyId, r: u8, strict: bool },
+    Get(AskedRead),
     Put(PutId),
     List,
     Keys,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct AskedRead {
+    key: KeyId,
+    /// How many replicas it waits for.
+    r: u8,
+    strict: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -177,8 +185,8 @@ impl Clients {
         }
         for (part, outcome) in busy.parts.iter().zip(outcomes) {
             match (part, outcome) {
-                (Part::Get { key, r, strict }, Outcome::Found(found)) => {
-                    self.on_found(client, &busy, (*key, *r, *strict), &found, history, world)?;
+                (Part::Get(read), Outcome::Found(found)) => {
+                    self.on_found(client, &busy, *read, &found, history, world)?;
                 }
                 (Part::Put(id), Outcome::Written(written)) => {
                     history.end(*id, Fate::Acknowledged, Some(written.context.clone()), world);
@@ -202,7 +210,7 @@ impl Clients {
                 (Part::Put(id), Outcome::Failed(failure)) => self.on_failed(client, *id, &failure, history, world),
                 (Part::List, Outcome::Listed(page)) => self.on_listed(&busy, &page, history, world)?,
                 (Part::Keys, Outcome::Keys(_)) => {}
-                (Part::Get { .. } | Part::List | Part::Keys, Outcome::Failed(_)) => {}
+                (Part::Get(_) | Part::List | Part::Keys, Outcome::Failed(_)) => {}
                 (part, outcome) => {
                     return Violation::new("outcomes", format!("{part:?} was answered {outcome:?}"));
                 }
@@ -216,7 +224,7 @@ impl Clients {
         &mut self,
         client: usize,
         busy: &Busy,
-        (key, r, strict): (KeyId, u8, bool),
+        AskedRead { key, r, strict }: AskedRead,
         found: &Found,
         history: &History,
         world: &World,
@@ -374,7 +382,10 @@ impl Clients {
             let target = history.keys[key].target.clone();
             let size = own.unwrap_or(history.keys[key].bucket.r);
             let r = history.keys[key].answers(size, Some(host), dcs);
-            return (Command::Get(Get { target, options }), Part::Get { key, r, strict });
+            return (
+                Command::Get(Get { target, options }),
+                Part::Get(AskedRead { key, r, strict }),
+            );
         }
         let plan = world.setup.tombstone_gc.as_ref();
         let is_deleted = plan.is_some_and(|plan| !plan.keys_live_on || key.is_multiple_of(2));

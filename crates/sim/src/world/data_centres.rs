@@ -3,6 +3,18 @@
 
 use torc_core::model::quorum::QuorumSize;
 
+/// How many replicas of one data centre a quorum needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct QuorumShare {
+    /// `None` if the replicas of all data centres count together.
+    pub dc: Option<usize>,
+    pub count: u8,
+}
+
+fn share(dc: Option<usize>, count: u8) -> QuorumShare {
+    QuorumShare { dc, count }
+}
+
 /// The data centre of a host; neighbours are in different ones.
 #[must_use]
 pub(crate) fn dc_of(host: usize, dcs: usize) -> usize {
@@ -23,21 +35,21 @@ pub(crate) fn answers_of(size: QuorumSize, n: u8) -> u8 {
 /// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together.
 /// Empty: it can't be met there.
 #[must_use]
-pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
+pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<QuorumShare> {
     let copies = |dc: usize| replicas.iter().filter(|&&replica| dc_of(replica, dcs) == dc).count() as u8;
     let here = dc_of(asked, dcs);
     match size {
         QuorumSize::LocalOne | QuorumSize::LocalQuorum if copies(here) == 0 => Vec::new(),
-        QuorumSize::LocalOne => vec![(Some(here), 1)],
-        QuorumSize::LocalQuorum => vec![(Some(here), copies(here) / 2 + 1)],
+        QuorumSize::LocalOne => vec![share(Some(here), 1)],
+        QuorumSize::LocalQuorum => vec![share(Some(here), copies(here) / 2 + 1)],
         QuorumSize::EachQuorum => (0..dcs)
             .filter(|&dc| copies(dc) > 0)
-            .map(|dc| (Some(dc), copies(dc) / 2 + 1))
+            .map(|dc| share(Some(dc), copies(dc) / 2 + 1))
             .collect(),
         // Clients don't send these.
         QuorumSize::OneIn(_) | QuorumSize::QuorumIn(_) => Vec::new(),
         QuorumSize::Count(_) | QuorumSize::One | QuorumSize::Quorum | QuorumSize::All => {
-            vec![(None, answers_of(size, replicas.len() as u8))]
+            vec![share(None, answers_of(size, replicas.len() as u8))]
         }
     }
 }
@@ -47,7 +59,7 @@ pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usiz
 pub(crate) fn least(size: QuorumSize, replicas: &[usize], dcs: usize) -> u8 {
     let total = |asked: usize| {
         let counts = asks(size, replicas, asked, dcs);
-        counts.iter().map(|&(_, count)| count).sum::<u8>()
+        counts.iter().map(|share| share.count).sum::<u8>()
     };
     (0..dcs).map(total).filter(|&total| total > 0).min().unwrap_or(1)
 }
@@ -60,13 +72,13 @@ mod tests {
     fn names_count_by_data_centre() {
         // Data centre 0 has hosts 0, 2, 4; data centre 1 has 1, 3.
         let replicas = [0, 2, 4, 1];
-        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 2, 2), [(Some(0), 2)]);
-        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 3, 2), [(Some(1), 1)]);
+        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 2, 2), [share(Some(0), 2)]);
+        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 3, 2), [share(Some(1), 1)]);
         assert_eq!(
             asks(QuorumSize::EachQuorum, &replicas, 3, 2),
-            [(Some(0), 2), (Some(1), 1)]
+            [share(Some(0), 2), share(Some(1), 1)]
         );
-        assert_eq!(asks(QuorumSize::Quorum, &replicas, 3, 2), [(None, 3)]);
+        assert_eq!(asks(QuorumSize::Quorum, &replicas, 3, 2), [share(None, 3)]);
         assert_eq!(asks(QuorumSize::LocalOne, &[0], 1, 2), []);
         assert_eq!(least(QuorumSize::LocalQuorum, &replicas, 2), 1);
         assert_eq!(least(QuorumSize::EachQuorum, &replicas, 2), 3);

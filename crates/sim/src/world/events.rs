@@ -17,23 +17,41 @@ pub(crate) enum Event {
     /// A node's deadline.
     Tick(usize, u32),
     /// A read reaches the store.
-    Read(usize, u32, Token, StoreOp),
+    Read {
+        host: usize,
+        boot: u32,
+        token: Token,
+        op: StoreOp,
+    },
     /// The writer takes what was asked for.
     Commit(usize, u32),
     /// A sync is over.
     Synced(usize, u32),
-    /// One end of a connection hears of it: host, its boot, peer, the peer's boot, generation, up.
-    Link(usize, u32, usize, u32, u32, bool),
+    /// One end of a connection learns that it has opened or broken.
+    Link(LinkNews),
     /// A node ends, because it knows that it was removed.
     Dismissed(usize),
     /// A host starts.
     Boot(usize, u32),
     /// A paused host goes on.
     Resume(usize, u32),
-    /// A stopping host looks whether it is drained; how often it has.
-    Drain(usize, u32, u32),
+    /// A stopping host checks whether it is drained, after `polls` earlier checks.
+    Drain { host: usize, boot: u32, polls: u32 },
     /// For whoever drives the world: clients, faults.
     Outside(Alarm),
+}
+
+/// What one end of a connection learns about it.
+#[derive(Debug)]
+pub(crate) struct LinkNews {
+    pub host: usize,
+    /// The boot of `host` for which the news is meant.
+    pub boot: u32,
+    pub peer: usize,
+    pub peer_boot: u32,
+    /// Tells this connection from earlier and later ones between the same hosts.
+    pub generation: u32,
+    pub is_up: bool,
 }
 
 /// A timer of something outside the world.

@@ -20,7 +20,7 @@ use crate::world::network::End;
 use crate::world::observations::{Happening, Loss};
 
 /// How often a stopping host looks whether it is drained before it gives up.
-const DRAIN_TIMES_MAX: u32 = 40;
+const DRAIN_POLLS_MAX: u32 = 40;
 
 /// How soon a host with an empty disk asks again to be let in, in microseconds.
 const JOIN_AGAIN_US: u64 = 50_000;
@@ -187,19 +187,20 @@ impl World {
             let boot = self.hosts[host].boot;
             self.trace.event(self.now_us, host, || "is being stopped".into());
             self.step(host, Input::Leave);
-            self.schedule(self.now_us, Event::Drain(host, boot, 0));
+            self.schedule(self.now_us, Event::Drain { host, boot, polls: 0 });
         }
     }
 
-    pub(super) fn drain(&mut self, host: usize, boot: u32, times: u32) {
+    pub(super) fn drain(&mut self, host: usize, boot: u32, polls: u32) {
         let this = &self.hosts[host];
         if this.boot != boot || this.node.is_none() {
             return;
         }
         let in_flight = this.node.as_ref().map_or(0, Node::in_flight);
         let is_drained = in_flight == 0 && this.disk.is_idle() && !this.is_paused;
-        if !is_drained && times < DRAIN_TIMES_MAX {
-            self.schedule(self.now_us + 50_000, Event::Drain(host, boot, times + 1));
+        if !is_drained && polls < DRAIN_POLLS_MAX {
+            let polls = polls + 1;
+            self.schedule(self.now_us + 50_000, Event::Drain { host, boot, polls });
             return;
         }
         let before = self.all_believed(host);

@@ -3,7 +3,7 @@
 use torc_core::protocol::effect::Input;
 
 use crate::world::World;
-use crate::world::events::Event;
+use crate::world::events::{Event, LinkNews};
 use crate::world::network::End;
 
 impl World {
@@ -27,8 +27,15 @@ impl World {
         let generation = self.generation;
         for (host, peer) in [(a, b), (b, a)] {
             let at = self.now_us + self.rng.between(100, 30_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, generation, true));
+            self.schedule_news(
+                at,
+                host,
+                peer,
+                End {
+                    is_up: true,
+                    generation,
+                },
+            );
         }
     }
 
@@ -39,13 +46,21 @@ impl World {
         }
     }
 
-    pub(super) fn on_link(&mut self, host: usize, boot: u32, peer: usize, peer_boot: u32, generation: u32, up: bool) {
+    pub(super) fn on_link(&mut self, news: LinkNews) {
+        let LinkNews {
+            host,
+            boot,
+            peer,
+            peer_boot,
+            generation,
+            is_up,
+        } = news;
         if self.hosts[host].boot != boot || self.hosts[host].node.is_none() {
             return;
         }
         let end = self.network.end(host, peer);
         let node = self.hosts[peer].id;
-        if !up {
+        if !is_up {
             if end.is_up && end.generation == generation {
                 self.network.set_end(
                     host,
@@ -86,8 +101,20 @@ impl World {
         let end = self.network.end(host, peer);
         if end.is_up {
             let at = self.now_us + self.rng.log_between(500, 2_000_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, end.generation, false));
+            self.schedule_news(at, host, peer, End { is_up: false, ..end });
         }
+    }
+
+    /// At `at_us` the current boot of `host` learns that its connection to `peer` is in the state `end`.
+    fn schedule_news(&mut self, at_us: u64, host: usize, peer: usize, end: End) {
+        let news = LinkNews {
+            host,
+            boot: self.hosts[host].boot,
+            peer,
+            peer_boot: self.hosts[peer].boot,
+            generation: end.generation,
+            is_up: end.is_up,
+        };
+        self.schedule(at_us, Event::Link(news));
     }
 }

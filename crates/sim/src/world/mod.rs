@@ -43,7 +43,7 @@ use crate::world::host::Host;
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
 use crate::world::observations::Happening;
-use crate::world::queue::Queue;
+use crate::world::queue::{PeriodicSync, Queue};
 use crate::world::trace::Trace;
 
 #[derive(Debug)]
@@ -152,7 +152,7 @@ impl World {
 
     /// Lets the next event happen, unless it is later than `until_us`; an alarm is handed out.
     pub(crate) fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
-        while let Some((at_us, host, boot)) = self.queue.pop_sync(until_us) {
+        while let Some(PeriodicSync { at_us, host, boot, .. }) = self.queue.pop_sync(until_us) {
             if self.is_boot(host, boot) {
                 self.hosts[host].disk.sync_in_background();
                 self.queue.push_sync(at_us + self.setup.disk.interval_us, host, boot);
@@ -291,7 +291,7 @@ impl World {
                     self.step(host, Input::Tick);
                 }
             }
-            Event::Read(host, boot, token, op) => {
+            Event::Read { host, boot, token, op } => {
                 if self.is_boot(host, boot) {
                     let reply = match &op {
                         _ if self.is_read_lost(host, &op) => StoreReply::Failed(StoreError::Unreadable),
@@ -319,9 +319,7 @@ impl World {
                     self.answer(host, answers);
                 }
             }
-            Event::Link(host, boot, peer, peer_boot, generation, up) => {
-                self.on_link(host, boot, peer, peer_boot, generation, up);
-            }
+            Event::Link(news) => self.on_link(news),
             Event::Dismissed(host) => self.destroy(host),
             Event::Boot(host, boot) => {
                 if self.is_boot(host, boot) {
@@ -333,7 +331,7 @@ impl World {
                     self.resume(host);
                 }
             }
-            Event::Drain(host, boot, times) => self.drain(host, boot, times),
+            Event::Drain { host, boot, polls } => self.drain(host, boot, polls),
             Event::Outside(_) => {}
         }
     }

@@ -8,14 +8,30 @@ use crate::world::events::Event;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Time, order and slot. Events are large, so they stay in their slots while the heap is sorted.
-    heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
+    /// Events are large, so they stay in their slots while the heap is sorted.
+    heap: BinaryHeap<Reverse<Due>>,
     slots: Vec<Option<Event>>,
     free: Vec<u32>,
-    /// Time, order, host and boot of the periodic syncs. They are most of all events. They have one period, so they
-    /// need no sorting.
-    syncs: VecDeque<(u64, u32, usize, u32)>,
+    /// The disks' periodic syncs, which are most of all events. They all have one period, so they need no sorting.
+    syncs: VecDeque<PeriodicSync>,
     order: u32,
+}
+
+/// When the event in a slot happens. The fields are in the order by which events are sorted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Due {
+    at_us: u64,
+    order: u32,
+    slot: u32,
+}
+
+/// The moment at which a disk makes its buffered commits durable.
+#[derive(Debug)]
+pub(super) struct PeriodicSync {
+    pub at_us: u64,
+    order: u32,
+    pub host: usize,
+    pub boot: u32,
 }
 
 impl Queue {
@@ -26,29 +42,36 @@ impl Queue {
         });
         self.slots[slot as usize] = Some(event);
         self.order += 1;
-        self.heap.push(Reverse((at_us, self.order, slot)));
+        let order = self.order;
+        self.heap.push(Reverse(Due { at_us, order, slot }));
     }
 
     pub(super) fn push_sync(&mut self, at_us: u64, host: usize, boot: u32) {
         self.order += 1;
-        self.syncs.push_back((at_us, self.order, host, boot));
+        let order = self.order;
+        self.syncs.push_back(PeriodicSync {
+            at_us,
+            order,
+            host,
+            boot,
+        });
     }
 
     /// The next event with its time, if it is due by `until_us`.
     pub(super) fn pop(&mut self, until_us: u64) -> Option<(u64, Event)> {
-        let Reverse((at_us, _, slot)) = *self.heap.peek().filter(|next| next.0.0 <= until_us)?;
+        let Reverse(Due { at_us, slot, .. }) = *self.heap.peek().filter(|Reverse(next)| next.at_us <= until_us)?;
         self.heap.pop();
         self.free.push(slot);
         Some((at_us, self.slots[slot as usize].take()?))
     }
 
-    /// Time, host and boot of the next periodic sync, if it is due by `until_us` and before every event.
-    pub(super) fn pop_sync(&mut self, until_us: u64) -> Option<(u64, usize, u32)> {
-        let &(at_us, order, host, boot) = self.syncs.front()?;
-        if at_us > until_us || self.heap.peek().is_some_and(|next| next.0 < (at_us, order, 0)) {
+    /// The next periodic sync, if it is due by `until_us` and before every event.
+    pub(super) fn pop_sync(&mut self, until_us: u64) -> Option<PeriodicSync> {
+        let sync = self.syncs.front()?;
+        let is_earlier = |Reverse(event): &Reverse<Due>| (event.at_us, event.order) < (sync.at_us, sync.order);
+        if sync.at_us > until_us || self.heap.peek().is_some_and(is_earlier) {
             return None;
         }
-        self.syncs.pop_front();
-        Some((at_us, host, boot))
+        self.syncs.pop_front()
     }
 }

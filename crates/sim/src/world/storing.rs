@@ -30,7 +30,7 @@ impl World {
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
                 let at = self.now_us + self.rng.below(self.setup.disk.read_us_max + 1);
-                self.schedule(at, Event::Read(host, boot, token, op));
+                self.schedule(at, Event::Read { host, boot, token, op });
             }
             StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
                 if self.setup.load.reads_first > 0 {

@@ -24,8 +24,14 @@ fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three
 #[test]
 fn a_cluster_client_saves_the_hop_so_three_times_the_nodes_relieve_the_busiest_by_2_7() {
     let [few, many] = [3, 9].map(|nodes| steps_for_a_write(nodes, 36, Client::Cluster, 3_000));
-    assert!(many.1 < few.1 + 0.05, "steps at all nodes: {few:?} and {many:?}");
-    assert!(few.0 / many.0 >= 2.7, "steps at the busiest: {few:?} and {many:?}");
+    assert!(
+        many.at_all_nodes < few.at_all_nodes + 0.05,
+        "steps at all nodes: {few:?} and {many:?}"
+    );
+    assert!(
+        few.at_busiest_node / many.at_busiest_node >= 2.7,
+        "steps at the busiest: {few:?} and {many:?}"
+    );
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> R
             format!("no other voter can have been asked so quickly: {call}"),
         );
     }
-    if !call.is_read() && members.commits_us.last().copied().unwrap_or(0) < call.began_us {
+    if !call.is_read() && members.log.last().map_or(0, |last| last.at_us) < call.began_us {
         return Violation::new(
             "acknowledged",
             format!("its answer is in no entry, so a repeat would run: {call}"),

@@ -23,14 +23,13 @@ pub(crate) struct Members {
     bucket: BucketId,
     /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
     pub harmed_at: Option<u64>,
-    /// The committed entries, each with the digest of all records after it.
-    pub log: Vec<(Entry, u64)>,
-    /// When each was committed.
-    pub commits_us: Vec<u64>,
+    pub log: Vec<Committed>,
     /// The records after the last one.
     pub records: Memory,
-    /// The last committed entry that names voters, and their nodes in order.
-    pub voters: (u64, Vec<NodeId>),
+    /// The voters by the last committed entry that names any, sorted.
+    pub voters: Vec<NodeId>,
+    /// The index of that entry.
+    voters_index: u64,
     /// By term: host and boot.
     leaders: BTreeMap<u64, (usize, u32)>,
     /// What each host has shown last, and in which boot.
@@ -43,15 +42,25 @@ pub(crate) struct Members {
     lost: Vec<MemberId>,
 }
 
+/// An entry that some member has committed.
+pub(crate) struct Committed {
+    pub entry: Entry,
+    /// When the first member did so, in microseconds.
+    pub at_us: u64,
+    /// The digest of all of the group's records after this entry.
+    digest: u64,
+}
+
 impl Members {
     pub(crate) fn new(bucket: BucketId) -> Self {
         Self {
             bucket,
             harmed_at: Some(0),
             log: Vec::new(),
-            commits_us: Vec::new(),
+
             records: Memory::new(None),
-            voters: (0, Vec::new()),
+            voters: Vec::new(),
+            voters_index: 0,
             leaders: BTreeMap::new(),
             seen: BTreeMap::new(),
             forgetful: Vec::new(),
@@ -94,7 +103,7 @@ impl Members {
         else {
             let this = &world.hosts[host];
             let is_excused = this.node.is_none() || this.disk.is_out_of_service || self.forgetful.contains(&host);
-            if self.voters.1.contains(&this.id) && !is_excused && !world.is_removed(host) {
+            if self.voters.contains(&this.id) && !is_excused && !world.is_removed(host) {
                 return Violation::new(
                     "voters",
                     format!("host {host} has a vote, and has given up its replica"),
@@ -137,7 +146,7 @@ impl Members {
         let bytes = world.hosts[host].disk.asked_entry(self.group(), index);
         let entry = match (self.log.get(index as usize - 1), bytes.and_then(Entry::from_bytes)) {
             (None, Some(entry)) => entry,
-            (Some((known, _)), entry) if entry.as_ref().is_none_or(|entry| entry == known) => return Ok(()),
+            (Some(known), entry) if entry.as_ref().is_none_or(|entry| *entry == known.entry) => return Ok(()),
             _ => return Violation::new("log", format!("host {host} takes another entry {index} for committed")),
         };
         let holds = |node: &&NodeId| {
@@ -150,14 +159,13 @@ impl Members {
         // The leader may have begun the next change of voters in the same step.
         let later = (index..).map_while(|index| world.hosts[host].disk.asked_entry(self.group(), index));
         let mut named = later.filter_map(|bytes| voters_of(&Entry::from_bytes(bytes)?));
-        if !is_held_by(voters) && !is_held_by(&self.voters.1) && !named.any(|voters| is_held_by(&voters)) {
+        if !is_held_by(voters) && !is_held_by(&self.voters) && !named.any(|voters| is_held_by(&voters)) {
             return Violation::new(
                 "acknowledged",
                 format!("host {host} commits entry {index}, which no majority has on disk"),
             );
         }
-        self.commits_us.push(world.now_us);
-        self.commit(entry);
+        self.commit(entry, world.now_us);
         if index == 1 { self.check_founders(world) } else { Ok(()) }
     }
 
@@ -167,17 +175,17 @@ impl Members {
         let is_child = mapped.is_some_and(|group| group.slots.first > 0);
         let has_enough_nodes =
             world.setup.keeps_three_voters() && !(0..world.hosts.len()).any(|host| world.is_removed(host));
-        if is_child && has_enough_nodes && self.voters.1.len() < 3 {
+        if is_child && has_enough_nodes && self.voters.len() < 3 {
             return Violation::new(
                 "voters",
-                format!("{:?} of a split begins with {:?} alone", self.group(), self.voters.1),
+                format!("{:?} of a split begins with {:?} alone", self.group(), self.voters),
             );
         }
         Ok(())
     }
 
-    fn commit(&mut self, entry: Entry) {
-        let mut sum = self.log.last().map_or(0, |last| last.1);
+    fn commit(&mut self, entry: Entry, at_us: u64) {
+        let mut sum = self.log.last().map_or(0, |last| last.digest);
         if let Content::Data(data) = &entry.content {
             let read = records::read_entry(data, |name, value| {
                 let key = records::key_of(self.bucket, name);
@@ -192,12 +200,17 @@ impl Members {
             assert!(read.is_ok(), "a committed entry can be read");
         }
         if let Some(voters) = voters_of(&entry) {
-            self.voters = (self.log.len() as u64 + 1, voters);
+            self.voters = voters;
+            self.voters_index = self.log.len() as u64 + 1;
         }
         if let Content::Voters(member_ids) = &entry.content {
             self.member_ids.clone_from(member_ids);
         }
-        self.log.push((entry, sum));
+        self.log.push(Committed {
+            entry,
+            at_us,
+            digest: sum,
+        });
     }
 
     pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
@@ -206,11 +219,11 @@ impl Members {
         let sum = held
             .clone()
             .fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
-        if sum == self.log[..index as usize].last().map_or(0, |last| last.1) {
+        if sum == self.log[..index as usize].last().map_or(0, |last| last.digest) {
             return Ok(());
         }
         let mut logged = BTreeMap::new();
-        for (entry, _) in &self.log[..index as usize] {
+        for Committed { entry, .. } in &self.log[..index as usize] {
             if let Content::Data(data) = &entry.content {
                 _ = records::read_entry(data, |name, value| {
                     _ = logged.insert(records::key_of(self.bucket, name), value)
@@ -232,7 +245,7 @@ impl Members {
 
     /// The group can bear the next loss, if it has recovered from the last.
     pub(crate) fn tend(&mut self, world: &World) {
-        if self.voters.1.len() >= 3
+        if self.voters.len() >= 3
             && self
                 .harmed_at
                 .is_some_and(|index| self.weakness(index + 1, world).is_none())
@@ -256,14 +269,14 @@ impl Members {
         }
         let mut replicas = part.next_replicas().to_vec();
         replicas.sort_unstable();
-        if replicas != self.voters.1 {
-            return Some(format!("the voters are {:?}, the replicas {replicas:?}", self.voters.1));
+        if replicas != self.voters {
+            return Some(format!("the voters are {:?}, the replicas {replicas:?}", self.voters));
         }
         if let Some(member_id) = self.member_ids.iter().find(|member_id| self.lost.contains(member_id)) {
             return Some(format!("{member_id:?} was lost, and still votes"));
         }
         let is_sound =
-            |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters.0);
+            |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters_index);
         let is_weak = |host: &usize| {
             let view = view(*host, self.group(), world).filter(|view| view.voters.len() == replicas.len());
             world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)

@@ -46,15 +46,22 @@ pub(crate) const LOCK: &str = "TORC.LOCK K B A";
 pub(crate) const RENEW: &str = "TORC.RENEW K A B";
 pub(crate) const UNLOCK: &str = "TORC.UNLOCK K A";
 
-/// A kind of key: the beginning of its names, the command that reads all of it, and those that write.
-pub(crate) type Kind = (&'static str, &'static str, &'static [&'static str]);
+/// The keys of one data type, and the forms of the commands that clients send for them.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyType {
+    /// The beginning of their names.
+    pub prefix: &'static str,
+    /// The command that reads all of a key.
+    pub read: &'static str,
+    pub writes: &'static [&'static str],
+}
 
 /// `A` is a value, a member, an owner or a token. `B` is a ttl in milliseconds.
-pub(crate) const KINDS: [Kind; 6] = [
-    (
-        "register",
-        "GET K",
-        &[
+pub(crate) const KINDS: [KeyType; 6] = [
+    KeyType {
+        prefix: "register",
+        read: "GET K",
+        writes: &[
             "SET K A",
             "SET K A NX",
             "SET K A XX",
@@ -62,18 +69,26 @@ pub(crate) const KINDS: [Kind; 6] = [
             "GETDEL K",
             "PERSIST K",
         ],
-    ),
-    ("counter", "GET K", &["INCRBY K A"]),
-    ("list", "LRANGE K 0 -1", &["RPUSH K A", "LPUSH K A", "LPOP K"]),
-    (
-        "set",
-        "SMEMBERS K",
-        &["SADD K A", "SADD K A", "SADD K A", "SREM K A", "PEXPIRE K B", "DEL K"],
-    ),
-    (
-        "sorted",
-        "ZRANGE K 0 -1",
-        &[
+    },
+    KeyType {
+        prefix: "counter",
+        read: "GET K",
+        writes: &["INCRBY K A"],
+    },
+    KeyType {
+        prefix: "list",
+        read: "LRANGE K 0 -1",
+        writes: &["RPUSH K A", "LPUSH K A", "LPOP K"],
+    },
+    KeyType {
+        prefix: "set",
+        read: "SMEMBERS K",
+        writes: &["SADD K A", "SADD K A", "SADD K A", "SREM K A", "PEXPIRE K B", "DEL K"],
+    },
+    KeyType {
+        prefix: "sorted",
+        read: "ZRANGE K 0 -1",
+        writes: &[
             "ZADD K A A",
             "ZADD K A A",
             "ZADD K A A",
@@ -81,8 +96,12 @@ pub(crate) const KINDS: [Kind; 6] = [
             "ZPOPMIN K",
             "DEL K",
         ],
-    ),
-    ("lock", "GET K", &[LOCK, LOCK, LOCK, LOCK, RENEW, UNLOCK]),
+    },
+    KeyType {
+        prefix: "lock",
+        read: "GET K",
+        writes: &[LOCK, LOCK, LOCK, LOCK, RENEW, UNLOCK],
+    },
 ];
 
 /// One state of a key.

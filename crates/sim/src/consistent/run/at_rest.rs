@@ -48,10 +48,7 @@ impl<W: Workload> Run<W> {
             return Violation::new("rest", why);
         }
         for host in world.standing(Standing::Wanted) {
-            let (disk, is_voter) = (
-                &world.hosts[host].disk,
-                members.voters.1.contains(&world.hosts[host].id),
-            );
+            let (disk, is_voter) = (&world.hosts[host].disk, members.voters.contains(&world.hosts[host].id));
             let has_log = disk
                 .durable()
                 .logs

@@ -11,7 +11,7 @@ use torc_txn::groups::slots_in;
 use torc_txn::names::{Home, home_of};
 
 use crate::checkers::{Violation, bounds, moving};
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::raft::{Committed, Members};
 use crate::consistent::run::workload::Workload;
 use crate::consistent::run::{REST_US_MAX, Run};
 use crate::consistent::views::{view, views};
@@ -109,7 +109,7 @@ impl<W: Workload> Run<W> {
             let committed = copies.filter(|copy| copy.is_caught_up).map(|copy| copy.committed);
             committed.max().unwrap_or(0) as usize
         };
-        let first_loss_us = |members: &Members| members.commits_us.get(kept(members)).copied();
+        let first_loss_us = |members: &Members| members.log.get(kept(members)).map(|lost| lost.at_us);
         let lacks_shared = self.groups().any(|members| {
             let has_slots = members.group() == self.members.group();
             changes_shared_records(members, kept(members), has_slots)
@@ -157,7 +157,7 @@ impl<W: Workload> Run<W> {
     fn log_of(&self, group: GroupId, rescue: &Rescue) -> Vec<Entry> {
         let disk = &self.world.hosts[self.world.index_of(rescue.survivor)].disk;
         let members = self.groups().find(|members| members.group() == group);
-        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.0.clone());
+        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.entry.clone());
         let own = |index| disk.asked_entry(group, index).and_then(Entry::from_bytes);
         Vec::from_iter((1..=rescue.last).filter_map(|index| own(index).or_else(|| committed(index))))
     }
@@ -179,7 +179,7 @@ impl<W: Workload> Run<W> {
 /// count, since a rescue can copy that again.
 fn changes_shared_records(members: &Members, kept: usize, mut has_slots: bool) -> bool {
     let mut is_changed = false;
-    for (place, (entry, _)) in members.log.iter().enumerate() {
+    for (place, Committed { entry, .. }) in members.log.iter().enumerate() {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
             is_changed |= has_slots && place >= kept && home_of(name) == Home::Everywhere;

@@ -29,10 +29,17 @@ pub(super) const TIMEOUT_MS: u32 = 5_000;
 /// More would make the last listing of all keys outlast its job.
 const LOOSE_KEYS_MAX: usize = 200;
 
+/// The list that a client has read last, which its next transaction may watch.
+#[derive(Clone)]
+struct LastRead {
+    list: u8,
+    revision: u64,
+    length: usize,
+}
+
 #[derive(Clone, Default)]
 struct Client {
-    /// The list that it has read last, the revision for it, and its length.
-    watch: Option<(u8, u64, usize)>,
+    watch: Option<LastRead>,
     /// The length that the list of its `Unchanged` must have.
     watched: Option<usize>,
 }
@@ -207,7 +214,7 @@ impl Clients {
         client.watched = None;
         if self.only_reads_at == Some(host) || rng.percent(self.reads) {
             return lists.into_iter().map(Step::Read).collect();
-        } else if let Some((list, revision, length)) = watch.filter(|_| rng.percent(30)) {
+        } else if let Some(LastRead { list, revision, length }) = watch.filter(|_| rng.percent(30)) {
             client.watched = Some(length);
             let other = (list + 1) % count;
             return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
@@ -248,10 +255,14 @@ impl Client {
             // WATCH is never stale. A follower knows no locks, so its revision may be above that of a transaction which
             // has yet to write the list. The list's own revision, as in an `ETag`, holds all the same.
             let revision = match call.shape {
-                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.1),
+                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),
                 _ => answer[1] as u64,
             };
-            self.watch = Some((list, revision, length(answer)));
+            self.watch = Some(LastRead {
+                list,
+                revision,
+                length: length(answer),
+            });
         }
         Ok(())
     }

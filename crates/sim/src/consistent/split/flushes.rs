@@ -29,16 +29,16 @@ fn revision_in(call: &Call) -> Option<u64> {
 
 impl<'a> Flushes<'a> {
     pub(super) fn new(calls: &'a [Call], jobs: &'a [Script], versions: &Versions) -> Self {
-        let flushes = versions[0].iter().filter(|(call, _)| jobs[*call].is_flush());
+        let flushes = versions[0].iter().filter(|entry| jobs[entry.call].is_flush());
         let is_loose = |(_, job): &(_, &Script)| matches!(job.steps[0], Step::Put(_) | Step::Get(_));
         let of_loose = (calls.iter().zip(jobs).filter(is_loose)).filter_map(|(call, _)| revision_in(call));
-        let of_lists = versions.iter().flatten().map(|(_, revision)| *revision);
+        let of_lists = versions.iter().flatten().map(|entry| entry.revision);
         let written = of_loose.chain(of_lists).filter(|revision| *revision > 0);
         Self {
             filled_at: written.min().unwrap_or(u64::MAX),
             calls,
             jobs,
-            ran: flushes.map(|(call, revision)| (&calls[*call], *revision)).collect(),
+            ran: flushes.map(|entry| (&calls[entry.call], entry.revision)).collect(),
         }
     }
 

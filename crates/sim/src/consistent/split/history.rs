@@ -7,15 +7,28 @@ use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, Fate, Shape};
 use crate::languages::lists::{Script, Step};
 
-/// By list: the calls that have appended to it, each with its revision.
-pub(super) type Versions = Vec<Vec<(usize, u64)>>;
+/// One append to a list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct ListEntry {
+    /// The number of the call that has made it.
+    pub call: usize,
+    pub revision: u64,
+}
+
+/// The entries of each list, by the list's number.
+pub(super) type Versions = Vec<Vec<ListEntry>>;
 /// By list and entry: a time by which its group had applied it, in microseconds. A transaction over several groups is
 /// answered before that.
 pub(super) type Applied = Vec<Vec<u64>>;
 
-pub(super) fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
+pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
     let pairs = answer[2..].chunks(2);
-    pairs.map(|pair| (pair[0] as usize, pair[1] as u64)).collect()
+    pairs
+        .map(|pair| ListEntry {
+            call: pair[0] as usize,
+            revision: pair[1] as u64,
+        })
+        .collect()
 }
 
 /// For a call that has appended to every list.
@@ -51,12 +64,14 @@ pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> A
 pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
     let (mut appended, mut edges) = (BTreeMap::<usize, Vec<u64>>::new(), BTreeSet::new());
     for entries in versions {
-        (entries.iter()).for_each(|(call, revision)| appended.entry(*call).or_default().push(*revision));
+        for entry in entries {
+            appended.entry(entry.call).or_default().push(entry.revision);
+        }
         for pair in entries.windows(2) {
-            if pair[0].1 >= pair[1].1 {
+            if pair[0].revision >= pair[1].revision {
                 return Violation::new("revisions", format!("they don't rise in a list: {pair:?}"));
             }
-            edges.insert((pair[0].0, pair[1].0));
+            edges.insert((pair[0].call, pair[1].call));
         }
     }
     for (call, job) in calls.iter().zip(jobs) {
@@ -100,12 +115,13 @@ fn add_reads(
                 format!("it has seen what never was, or is lost: {call}"),
             );
         }
-        let (before, next) = (seen.last().filter(|last| last.0 != call.number), all.get(seen.len()));
-        edges.extend(before.map(|before| (before.0, call.number)));
+        let (before, next) = (seen.last().filter(|last| last.call != call.number), all.get(seen.len()));
+        edges.extend(before.map(|before| (before.call, call.number)));
         let next = next.filter(|_| !matches!(call.shape, Shape::Stale));
-        edges.extend(next.map(|next| (call.number, next.0)));
+        edges.extend(next.map(|next| (call.number, next.call)));
         // Backups rely on it: the revisions are a serial order too.
-        let is_out_of_order = |own| before.is_some_and(|it| it.1 >= own) || next.is_some_and(|next| next.1 <= own);
+        let is_out_of_order =
+            |own| before.is_some_and(|it| it.revision >= own) || next.is_some_and(|next| next.revision <= own);
         if revision.is_some_and(is_out_of_order) {
             return Violation::new(
                 "revisions",

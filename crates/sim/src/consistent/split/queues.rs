@@ -27,14 +27,30 @@ const RECOVERY_US: u64 = 10_000_000;
 
 pub(super) struct Queues {
     rng: Rng,
-    /// Each with its client and host.
-    open: BTreeMap<RequestId, (usize, usize, Asked)>,
-    /// By element: its queue, and when it was acknowledged.
-    pushes: Vec<(&'static str, Option<u64>)>,
-    /// The answered ones, each with when that was, and its element.
-    pops: Vec<(Pop, u64, Option<usize>)>,
+    open: BTreeMap<RequestId, Sent>,
+    /// By element.
+    pushes: Vec<Push>,
+    pops: Vec<AnsweredPop>,
     /// The pops that may have taken an element, and have not said which.
     unknown: usize,
+}
+
+struct Sent {
+    client: usize,
+    host: usize,
+    asked: Asked,
+}
+
+struct Push {
+    queue: &'static str,
+    acknowledged_us: Option<u64>,
+}
+
+struct AnsweredPop {
+    pop: Pop,
+    ended_us: u64,
+    /// `None` if the pop has timed out.
+    element: Option<usize>,
 }
 
 enum Asked {
@@ -69,13 +85,16 @@ impl Queues {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
-        if self.open.values().any(|(_, _, asked)| matches!(asked, Asked::Pop(_))) {
+        if self.open.values().any(|sent| matches!(sent.asked, Asked::Pop(_))) {
             world.split_meets(coverage::Event::Waiter);
         }
         let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
         let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {
             let element = self.pushes.len();
-            self.pushes.push((queue, None));
+            self.pushes.push(Push {
+                queue,
+                acknowledged_us: None,
+            });
             (format!("RPUSH {queue} {element}"), 0, Asked::Push(element))
         } else {
             let mut queues = vec![queue];
@@ -94,7 +113,7 @@ impl Queues {
             )
         };
         match send(host, &command, wait_ms, world) {
-            Some(request) => drop(self.open.insert(request, (client, host, asked))),
+            Some(request) => drop(self.open.insert(request, Sent { client, host, asked })),
             None => self.rest(client, world),
         }
     }
@@ -111,19 +130,23 @@ impl Queues {
         outcome: Option<&Outcome>,
         world: &mut World,
     ) -> Result<bool, Violation> {
-        let Some((client, host, asked)) = self.open.remove(&id) else {
+        let Some(Sent { client, host, asked }) = self.open.remove(&id) else {
             return Ok(false);
         };
         self.rest(client, world);
         match (asked, reply_in(outcome, host, world)?) {
-            (Asked::Push(element), reply) => self.pushes[element].1 = reply.map(|_| world.now_us),
+            (Asked::Push(element), reply) => self.pushes[element].acknowledged_us = reply.map(|_| world.now_us),
             (Asked::Pop(..), None) => self.unknown += 1,
             (Asked::Pop(pop), Some(reply)) => {
                 let element = words_in(&reply).pop().map(|word| element_in(&word));
                 if element.is_none() && world.now_us < pop.began_us + pop.wait_ms * 999 {
                     return Violation::new("queues", format!("{pop:?} has given up early"));
                 }
-                self.pops.push((pop, world.now_us, element));
+                self.pops.push(AnsweredPop {
+                    pop,
+                    ended_us: world.now_us,
+                    element,
+                });
             }
         }
         Ok(true)
@@ -135,19 +158,29 @@ impl Queues {
             Vec::from_iter(left.iter().map(|word| element_in(word))),
             BTreeSet::new(),
         );
-        let taken = self.pops.iter().filter_map(|(.., element)| element.as_ref());
+        let taken = self.pops.iter().filter_map(|pop| pop.element.as_ref());
         if let Some(element) = taken.chain(&left).find(|element| !seen.insert(**element)) {
             return Violation::new("queues", format!("element {element} is there twice"));
         }
-        let acknowledged = (0..).zip(&self.pushes).filter(|(_, push)| push.1.is_some());
+        let acknowledged = (0..)
+            .zip(&self.pushes)
+            .filter(|(_, push)| push.acknowledged_us.is_some());
         let lost = Vec::from_iter(acknowledged.map(|(element, _)| element).filter(|it| !seen.contains(it)));
         if lost.len() > self.unknown {
             return Violation::new("queues", format!("{} failed pops have lost {lost:?}", self.unknown));
         }
         let calm_from_us = u64::from(!setup.is_calm()) * (setup.hostile_us + RECOVERY_US);
-        for (pop, ended_us, taken) in &self.pops {
+        for AnsweredPop {
+            pop,
+            ended_us,
+            element: taken,
+        } in &self.pops
+        {
             let was_due = |element: &&usize| {
-                let (queue, pushed_us) = self.pushes[**element];
+                let Push {
+                    queue,
+                    acknowledged_us: pushed_us,
+                } = self.pushes[**element];
                 let due_us = pushed_us.map(|us| us.max(pop.began_us).max(calm_from_us) + u64::from(TIMEOUT_MS) * 1_000);
                 pop.queues.contains(&queue) && due_us.is_some_and(|due_us| due_us < *ended_us)
             };

@@ -68,8 +68,15 @@ struct Watch {
     /// When its last answered mark was sent, and its last read that reached the end of the feed.
     marked_us: u64,
     current_us: u64,
-    /// The revision of each commit with the key and the length of each list in it.
-    seen: Vec<(u64, Bytes, usize)>,
+    seen: Vec<SeenAppend>,
+}
+
+/// A list that a commit in the feed has changed, with its length afterwards.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct SeenAppend {
+    revision: u64,
+    key: Bytes,
+    length: usize,
 }
 
 pub(super) struct Copy {
@@ -139,7 +146,12 @@ fn revision_shown_by(call: &Call) -> Option<u64> {
     };
     // The answer about a lease is one number, and only the checker asks for all keys.
     let of_lists = (answers.iter()).filter(|answer| answer.len() > 1 && !call.about.contains("Keys"));
-    let highest = |answer: &Vec<i64>| entries_in(answer).last().map_or(0, |last| last.1).max(answer[1] as u64);
+    let highest = |answer: &Vec<i64>| {
+        entries_in(answer)
+            .last()
+            .map_or(0, |last| last.revision)
+            .max(answer[1] as u64)
+    };
     of_lists.map(highest).max()
 }
 
@@ -306,7 +318,11 @@ impl Readers {
         for commit in watch.watcher.on_replies(replies)? {
             let lists = commit.changes.iter().filter(|change| change.key.ends_with(b"}"));
             let length = |head: &Option<Head>| head.as_ref().map_or(0, length_in);
-            let lists = BTreeSet::from_iter(lists.map(|list| (commit.revision, list.key.clone(), length(&list.head))));
+            let lists = BTreeSet::from_iter(lists.map(|list| SeenAppend {
+                revision: commit.revision,
+                key: list.key.clone(),
+                length: length(&list.head),
+            }));
             watch.seen.extend(lists);
             (world.coverage.met).extend(is_at_edge.then_some(Situation::WatchResumesAtEdge));
         }
@@ -338,17 +354,20 @@ impl Readers {
         let mut all = BTreeSet::new();
         for (list, entries) in (0..).zip(versions) {
             let key = Bytes::from(list_key(list));
-            all.extend(
-                (1..)
-                    .zip(entries)
-                    .map(|(length, (_, revision))| (*revision, key.clone(), length)),
-            );
+            all.extend((1..).zip(entries).map(|(length, entry)| SeenAppend {
+                revision: entry.revision,
+                key: key.clone(),
+                length,
+            }));
         }
         for Watch {
             watcher, from, seen, ..
         } in &self.watches
         {
-            let due = Vec::from_iter(all.iter().filter(|it| (from + 1..=watcher.revision()).contains(&it.0)));
+            let due = Vec::from_iter(
+                all.iter()
+                    .filter(|it| (from + 1..=watcher.revision()).contains(&it.revision)),
+            );
             if let Some(at) = (0..due.len().max(seen.len())).find(|at| due.get(*at).copied() != seen.get(*at)) {
                 return Violation::new(
                     "feed",
@@ -361,7 +380,7 @@ impl Readers {
     }
 
     fn check_beginnings(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
-        let appends = Vec::from_iter((versions.iter().flatten()).map(|(call, revision)| (&calls[*call], *revision)));
+        let appends = Vec::from_iter((versions.iter().flatten()).map(|entry| (&calls[entry.call], entry.revision)));
         let missed = |answered_us: u64, start: u64| {
             let mut later = appends.iter().filter(|(call, _)| call.began_us > answered_us);
             later.find(|(_, revision)| *revision <= start)
@@ -402,11 +421,11 @@ impl Backup {
         for (list, entries) in (0..).zip(versions) {
             let (key, length) = (
                 list_key(list),
-                entries.partition_point(|entry| entry.1 <= self.revision),
+                entries.partition_point(|entry| entry.revision <= self.revision),
             );
             if entries[length..]
                 .iter()
-                .any(|(call, _)| calls[*call].ended_us < self.began_us)
+                .any(|entry| calls[entry.call].ended_us < self.began_us)
             {
                 return Violation::new(
                     "backup",

@@ -19,7 +19,7 @@ use crate::consistent::record_names::HEADS;
 use crate::consistent::run::Run;
 use crate::consistent::run::rescue::Remains;
 use crate::consistent::split::clients::Clients;
-use crate::consistent::split::history::{self, Versions};
+use crate::consistent::split::history::{self, ListEntry, Versions};
 use crate::consistent::split::leases;
 use crate::coverage::{Loss, Situation};
 use crate::languages::lists::{Script, Step, length_in, list_key};
@@ -95,7 +95,7 @@ impl Run<Clients> {
     fn sources(&mut self, remains: &Remains) -> BTreeMap<u8, Source> {
         let (cluster, mut logs, mut is_forgotten) = (self.world.ring.cluster(), BTreeMap::new(), false);
         for members in self.groups() {
-            let (group, committed) = (members.group(), members.log.iter().map(|(entry, _)| entry));
+            let (group, committed) = (members.group(), members.log.iter().map(|it| &it.entry));
             let era = cluster.descriptor(group).map(|descriptor| descriptor.era);
             let log = match remains.kept.get(&group) {
                 Some(kept) => Vec::from_iter(kept),
@@ -159,7 +159,10 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
 
 /// They rise in each list, and the last append's is above all that were seen before, lost or not.
 fn check_revisions(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
-    if let Some(entries) = versions.iter().find(|entries| !entries.is_sorted_by(|a, b| a.1 < b.1)) {
+    if let Some(entries) = versions
+        .iter()
+        .find(|entries| !entries.is_sorted_by(|a, b| a.revision < b.revision))
+    {
         return Violation::new("revisions", format!("they don't rise in a list: {entries:?}"));
     }
     for (call, job) in calls.iter().zip(jobs) {
@@ -168,7 +171,7 @@ fn check_revisions(calls: &[Call], jobs: &[Script], versions: &Versions) -> Resu
             let (Step::Read(list) | Step::Append(list)) = *step else {
                 continue;
             };
-            let revision = |entries: &[(usize, u64)]| entries.last().map(|entry| entry.1);
+            let revision = |entries: &[ListEntry]| entries.last().map(|entry| entry.revision);
             if revision(&history::entries_in(answer)) >= revision(&versions[usize::from(list)]) {
                 return Violation::new("revisions", format!("those after the rescue are not above {call}"));
             }

@@ -14,7 +14,7 @@ use crate::checkers::Violation;
 use crate::consistent::run::Run;
 use crate::consistent::split::clients::{Clients, TIMEOUT_MS};
 use crate::consistent::split::flushes::Flushes;
-use crate::consistent::split::history::{Versions, entries_in};
+use crate::consistent::split::history::{ListEntry, Versions, entries_in};
 use crate::consistent::split::keys;
 use crate::consistent::split::readers::Copy;
 use crate::coverage::Situation;
@@ -32,7 +32,7 @@ impl Run<Clients> {
         let bucket = self.hide_bucket(hosts)?;
         self.load(&copy, &mark, bucket, hosts)?;
         let until_mark =
-            |entries: &Vec<(usize, u64)>| entries[..entries.partition_point(|it| it.1 <= mark.revision)].into();
+            |entries: &Vec<ListEntry>| entries[..entries.partition_point(|it| it.revision <= mark.revision)].into();
         let due: Versions = versions.iter().map(until_mark).collect();
         // What is wrong here stays so, however long the run waits.
         (self.compare(bucket, hosts, &due, mark.revision))
@@ -100,7 +100,7 @@ impl Run<Clients> {
         self.world.coverage.met.insert(situation);
         for list in 0..due.len() as u8 {
             let entries = entries_in(&self.run_step(bucket, Step::Append(list), hosts)?);
-            if entries.last().is_none_or(|(_, revision)| *revision <= mark) {
+            if entries.last().is_none_or(|last| last.revision <= mark) {
                 return Violation::new("restore", format!("list {list} goes on with {entries:?}"));
             }
         }

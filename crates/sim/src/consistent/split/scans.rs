@@ -9,7 +9,7 @@ use torc_core::model::outcome::Outcome;
 use crate::checkers::Violation;
 use crate::consistent::history::call::Call;
 use crate::consistent::split::commands::{reply_in, send, words_in};
-use crate::consistent::split::history::Versions;
+use crate::consistent::split::history::{ListEntry, Versions};
 use crate::coverage;
 use crate::languages::lists::list_key;
 use crate::rng::Rng;
@@ -97,8 +97,7 @@ impl Scans {
 
     pub(super) fn check(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
         for Scan { began_us, keys } in &self.done {
-            let was_there =
-                |entries: &[(usize, u64)]| entries.iter().any(|(call, _)| calls[*call].ended_us < *began_us);
+            let was_there = |entries: &[ListEntry]| entries.iter().any(|entry| calls[entry.call].ended_us < *began_us);
             let mut due = (0..).zip(versions).filter(|(_, entries)| was_there(entries));
             if let Some((list, _)) = due.find(|(list, _)| !keys.contains(&list_key(*list))) {
                 return Violation::new(

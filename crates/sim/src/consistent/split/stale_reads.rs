@@ -6,7 +6,7 @@ use torc_core::raft::PATIENCE_MS;
 
 use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, Fate, Shape};
-use crate::consistent::split::history::{Applied, Versions, entries_in};
+use crate::consistent::split::history::{Applied, ListEntry, Versions, entries_in};
 use crate::coverage::Situation;
 use crate::faults::SLOW_PEER_US_MAX;
 use crate::setup::{FaultKind, Setup};
@@ -35,7 +35,9 @@ pub(super) fn check(
         let shown = Vec::from_iter(answers.iter().flat_map(|answer| entries_in(answer)));
         for answer in answers {
             let (list, length) = (answer[0] as usize, entries_in(answer).len());
-            if let Some((torn, _)) = versions[list][length..].iter().find(|missed| shown.contains(missed)) {
+            if let Some(ListEntry { call: torn, .. }) =
+                versions[list][length..].iter().find(|missed| shown.contains(missed))
+            {
                 return Violation::new("stale reads", format!("it shows a part of call {torn}: {call}"));
             }
             let age_us = applied[list]

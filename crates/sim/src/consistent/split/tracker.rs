@@ -126,11 +126,11 @@ impl Tracker {
         for (list, (entries, applied)) in (0..).zip(versions.iter().zip(applied)) {
             let key = Bytes::from(list_key(list));
             let answers = Vec::from_iter((self.answers.iter()).filter(|answer| answer.slots.contains(slot_of(&key))));
-            for (&(number, _), &applied_us) in entries.iter().zip(applied) {
+            for (entry, &applied_us) in entries.iter().zip(applied) {
                 let Some(last) = answers.iter().position(|answer| answer.sent_us > applied_us) else {
                     break;
                 };
-                let (call, is_flush) = (&calls[number], flushes.has_deleted(number));
+                let (call, is_flush) = (&calls[entry.call], flushes.has_deleted(entry.call));
                 let tells =
                     |answer: &&Answer| (answer.keys.as_ref()).is_none_or(|keys| !is_flush && keys.contains(&key));
                 let mut timely = answers[..=last]

@@ -40,8 +40,9 @@ pub(crate) struct Clients {
     /// The request that each client is at, and its attempts so far.
     current: BTreeMap<usize, (usize, u32)>,
     open: BTreeMap<RequestId, (usize, usize)>,
-    /// The steady items that were written before anybody asked for the index, and whether somebody has.
-    older_than_index: (BTreeSet<u64>, bool),
+    /// The steady items that were written before anybody asked for the index.
+    older_than_index: BTreeSet<u64>,
+    is_index_requested: bool,
     rng: Rng,
 }
 
@@ -58,7 +59,8 @@ impl Clients {
             requests: Vec::new(),
             current: BTreeMap::new(),
             open: BTreeMap::new(),
-            older_than_index: Default::default(),
+            older_than_index: BTreeSet::new(),
+            is_index_requested: false,
             rng: Rng::new(world.setup.seed, STREAM),
         }
     }
@@ -94,10 +96,10 @@ impl Clients {
         let has_table = (self.requests.iter()).any(|it| matches!(it, (Request::Create, Some(_))));
         let request = match Request::draw(3 * world.setup.load.keys as u64, &mut self.rng) {
             _ if !has_table => Request::Create,
-            Request::AddIndex if self.older_than_index.0.is_empty() => Request::Query,
+            Request::AddIndex if self.older_than_index.is_empty() => Request::Query,
             request => request,
         };
-        self.older_than_index.1 |= matches!(request, Request::AddIndex);
+        self.is_index_requested |= matches!(request, Request::AddIndex);
         self.requests.push((request, None));
         self.requests.len() - 1
     }
@@ -174,9 +176,9 @@ impl Clients {
         // An attempt that finds no table has another record than one that does.
         *known = (is_done || attempts == 1 || matches!(request, Request::Create)).then_some(is_done);
         self.done_us.extend(is_done.then_some((number as u64, world.now_us)));
-        let (older, is_closed) = &mut self.older_than_index;
+        let older = &mut self.older_than_index;
         match request {
-            Request::Fill(first @ ..EXPIRED_FROM) if is_done && !*is_closed => {
+            Request::Fill(first @ ..EXPIRED_FROM) if is_done && !self.is_index_requested => {
                 // A full disk leaves puts unprocessed.
                 let is_whole = answer["UnprocessedItems"]
                     .as_object()

@@ -10,7 +10,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::checkers::{Violation, bounds};
 use crate::consistent::history::call::{Call, Fate, Shape, Watch};
-use crate::consistent::history::redis_model::{KINDS, LOCK, Order, RENEW, UNLOCK};
+use crate::consistent::history::redis_model::{KINDS, KeyType, LOCK, Order, RENEW, UNLOCK};
 use crate::consistent::whole::feed::Readers;
 use crate::consistent::whole::tracker::Tracker;
 use crate::rng::Rng;
@@ -169,8 +169,8 @@ impl Clients {
     }
 
     fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
-        let (kind, read, writes) = self.rng.pick(&KINDS);
-        let key = format!("{kind}{}", self.rng.index(world.setup.load.keys));
+        let KeyType { prefix, read, writes } = self.rng.pick(&KINDS);
+        let key = format!("{prefix}{}", self.rng.index(world.setup.load.keys));
         let form = if is_read || self.rng.percent(10) {
             read
         } else {
@@ -178,7 +178,7 @@ impl Clients {
         };
         self.last_value -= 1;
         let mut tokens = self.clients[client].tokens.iter().rev().filter(|held| held.0 == key);
-        let number = match (kind, form) {
+        let number = match (prefix, form) {
             (_, LOCK) => client as i64,
             (_, RENEW | UNLOCK) => tokens.nth(self.rng.pick(&[0, 0, 0, 1])).map_or(0, |held| held.1),
             ("set" | "sorted", _) => self.rng.below(8) as i64,

@@ -14,7 +14,7 @@ use torc_txn::feed::{self, Commit, Copied, Copier, Loader, Mark, Record, Refusal
 use torc_txn::{Head, Job, Languages, Memory, Name, Replies, names};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::raft::{Committed, Members};
 use crate::consistent::run::workload::{COPIER, WATCHER};
 use crate::rng::Rng;
 use crate::setup::consistent::BUCKET;
@@ -38,8 +38,10 @@ struct Watch {
     watcher: Watcher,
     from: u64,
     seen: Vec<Commit>,
-    /// The entries that were compared with them, and the revision after those.
-    checked: (usize, u64),
+    /// How many committed entries have been compared with `seen`.
+    checked_entries: usize,
+    /// The revision after those entries.
+    checked_revision: u64,
 }
 
 struct Backup {
@@ -143,7 +145,8 @@ impl Readers {
                 watcher: Watcher::after(mark.revision),
                 from: mark.revision,
                 seen: Vec::new(),
-                checked: (0, 0),
+                checked_entries: 0,
+                checked_revision: 0,
             };
             return Ok(Mark::of(replies).map(|mark| self.watch = Some(begin(mark))).err());
         };
@@ -181,7 +184,7 @@ impl Watch {
         if rng.percent(30) {
             self.seen.truncate(self.seen.len().saturating_sub(rng.index(3)));
             self.watcher = Watcher::after(self.seen.last().map_or(self.from, |commit| commit.revision));
-            self.checked = (0, 0);
+            (self.checked_entries, self.checked_revision) = (0, 0);
         }
         self.watcher.job()
     }
@@ -201,12 +204,13 @@ impl Watch {
         if self.watcher.revision() > last.unwrap_or(0) {
             return Violation::new("feed", format!("a watcher is ahead of the committed revision {last:?}"));
         }
-        for (revision, writes) in entries(members, self.checked.0) {
-            let (before, after) = (self.checked.1, revision.unwrap_or(self.checked.1));
+        for (revision, writes) in entries(members, self.checked_entries) {
+            let (before, after) = (self.checked_revision, revision.unwrap_or(self.checked_revision));
             if after > self.watcher.revision() {
                 break;
             }
-            self.checked = (self.checked.0 + 1, after);
+            self.checked_entries += 1;
+            self.checked_revision = after;
             let heads = writes.iter().filter(|(name, _)| name[2] == b'H');
             let heads = heads.map(|(name, record)| (name.slice(8..), record.as_ref().and_then(Head::decode)));
             let own = self
@@ -218,7 +222,7 @@ impl Watch {
             if before >= self.from && seen != BTreeMap::from_iter(heads) {
                 let text = format!(
                     "entry {} has {writes:?}, and a watcher has seen {seen:?}",
-                    self.checked.0
+                    self.checked_entries
                 );
                 return Violation::new("feed", text);
             }
@@ -269,7 +273,7 @@ fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), members: &Mem
 
 /// The writes of the committed entries after so many, each with its last revision if it has changed the root.
 fn entries(members: &Members, skipped: usize) -> impl Iterator<Item = (Option<u64>, Vec<Write>)> {
-    members.log[skipped..].iter().map(|(entry, _)| {
+    members.log[skipped..].iter().map(|Committed { entry, .. }| {
         let mut writes = Vec::new();
         if let Content::Data(data) = &entry.content {
             let read = records::read_entry(data, |name, value| writes.push((Bytes::copy_from_slice(name), value)));

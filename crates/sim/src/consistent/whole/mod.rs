@@ -14,7 +14,7 @@ use crate::consistent::checkers::dirty_reads;
 use crate::consistent::checkers::raft::Members;
 use crate::consistent::history::call::{Call, Fate, JOURNAL, Shape};
 use crate::consistent::history::order;
-use crate::consistent::history::redis_model::{KINDS, Order};
+use crate::consistent::history::redis_model::{KINDS, KeyType, Order};
 use crate::consistent::run::Run;
 use crate::consistent::run::workload::{COPIER, TRACKER, WATCHER, Workload};
 use crate::setup::consistent::GroupPlan;
@@ -75,7 +75,8 @@ impl Workload for Clients {
         for &host in hosts {
             run.ask(host, Shape::Pipeline, Vec::new())?;
         }
-        let reads = |number| KINDS.map(|(kind, read, _)| Order::new(read, &format!("{kind}{number}"), 0, 0));
+        let reads =
+            |number| KINDS.map(|KeyType { prefix, read, .. }| Order::new(read, &format!("{prefix}{number}"), 0, 0));
         let reads = (0..run.world.setup.load.keys).flat_map(reads).collect();
         run.ask(hosts[0], Shape::Read, reads)?;
         let journal = run.ask(hosts[0], Shape::Read, vec![Order::new("LRANGE K 0 -1", JOURNAL, 0, 0)]);

@@ -11,7 +11,7 @@ use torc_redis::operations::{Changes, Output};
 use torc_redis::{JobBuilder, RedisReplies, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::history::redis_model::KINDS;
+use crate::consistent::history::redis_model::{KINDS, KeyType};
 use crate::consistent::run::workload::TRACKER;
 use crate::rng::Rng;
 use crate::setup::consistent::BUCKET;
@@ -37,8 +37,8 @@ impl Tracker {
         if rng.percent(20) {
             world.schedule(first_call_us, Event::Outside(Alarm::Client(TRACKER, 0)));
         }
-        let keys =
-            (0..world.setup.load.keys).flat_map(|number| KINDS.map(|(kind, ..)| format!("{kind}{number}").into()));
+        let keys = (0..world.setup.load.keys)
+            .flat_map(|number| KINDS.map(|KeyType { prefix, .. }| format!("{prefix}{number}").into()));
         Self {
             request: None,
             rng,
