@@ -21,11 +21,11 @@ const PREPARE: u8 = 7;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Situation {
     /// A fault strikes the leader of a group that is at this stage.
-    Leader(Harm, Stage),
+    Leader(Harm, LeaderStage),
     /// A request arrives after its call has ended, and its node has used the lane again.
-    Late(Request),
+    Late(LateRequest),
     /// This is so while a split is under way.
-    SplitMeets(Event),
+    SplitMeets(SplitEvent),
     /// `RENAME` moves a lease between groups whose times differ by hours.
     RenameAcrossHours,
     /// A transaction with a lease stays prepared for longer than any lease lasts.
@@ -36,7 +36,7 @@ pub enum Situation {
     WatchResumesAtEdge,
     WatchLapses,
     /// A run with a rescue is judged, and this much is excused.
-    RescueLoses(Loss),
+    RescueLoses(RescueLoss),
     /// A rescue needs the copy that a parent has kept.
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
@@ -53,7 +53,7 @@ pub enum Situation {
 
 /// What the survivors of a rescue lack.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Loss {
+pub enum RescueLoss {
     Nothing,
     /// Some group's last entries.
     LatestWrites,
@@ -71,7 +71,7 @@ pub enum Harm {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Stage {
+pub enum LeaderStage {
     Locked,
     Prepared,
     /// It is a home with a decision, and some group is still prepared.
@@ -87,14 +87,14 @@ pub enum Stage {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Request {
+pub enum LateRequest {
     Lock,
     Prepare,
     ClientJob,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Event {
+pub enum SplitEvent {
     /// In the parent, as is the move.
     PreparedTransaction,
     Waiter,
@@ -127,27 +127,27 @@ impl Situation {
     pub fn due_in(kind: RunKind) -> Vec<Self> {
         match kind {
             RunKind::SplitTablesRescue => vec![
-                Self::SplitMeets(Event::Rescue),
-                Self::RescueLoses(Loss::Nothing),
-                Self::RescueLoses(Loss::LatestWrites),
-                Self::RescueLoses(Loss::Records),
+                Self::SplitMeets(SplitEvent::Rescue),
+                Self::RescueLoses(RescueLoss::Nothing),
+                Self::RescueLoses(RescueLoss::LatestWrites),
+                Self::RescueLoses(RescueLoss::Records),
                 Self::RescueLosesSchema,
             ],
-            RunKind::SplitTables => vec![Self::SplitMeets(Event::DroppedTable)],
+            RunKind::SplitTables => vec![Self::SplitMeets(SplitEvent::DroppedTable)],
             RunKind::Flushes => vec![
-                Self::SplitMeets(Event::Flush),
-                Self::SplitMeets(Event::StaleRead),
-                Self::SplitMeets(Event::Tracking),
+                Self::SplitMeets(SplitEvent::Flush),
+                Self::SplitMeets(SplitEvent::StaleRead),
+                Self::SplitMeets(SplitEvent::Tracking),
                 Self::SplitReassigned,
                 Self::StaleReadMissesWrite,
                 Self::Restore,
                 Self::RestoreAfterFlush,
             ],
             RunKind::SplitRescue => vec![
-                Self::SplitMeets(Event::Rescue),
-                Self::RescueLoses(Loss::Nothing),
-                Self::RescueLoses(Loss::LatestWrites),
-                Self::RescueLoses(Loss::Records),
+                Self::SplitMeets(SplitEvent::Rescue),
+                Self::RescueLoses(RescueLoss::Nothing),
+                Self::RescueLoses(RescueLoss::LatestWrites),
+                Self::RescueLoses(RescueLoss::Records),
                 Self::RescueUsesKeptCopy,
                 Self::RescueForgetsGroup,
             ],
@@ -157,7 +157,7 @@ impl Situation {
     }
 
     fn of_split_buckets() -> Vec<Self> {
-        use {Event as E, Stage as S};
+        use {LeaderStage as S, SplitEvent as E};
         let stages = [
             S::Locked,
             S::Prepared,
@@ -186,7 +186,7 @@ impl Situation {
         (harms
             .into_iter()
             .flat_map(|harm| stages.map(|stage| Self::Leader(harm, stage))))
-        .chain([Request::Lock, Request::Prepare, Request::ClientJob].map(Self::Late))
+        .chain([LateRequest::Lock, LateRequest::Prepare, LateRequest::ClientJob].map(Self::Late))
         .chain(events.map(Self::SplitMeets))
         .chain([
             Self::RenameAcrossHours,
@@ -227,12 +227,12 @@ impl Coverage {
             *last = ask.call.number.max(*last);
             self.met
                 .insert(match (order, ask.job.language(), ask.job.body().byte()) {
-                    (Less, GROUP_LANGUAGE, Some(LOCK)) => Situation::Late(Request::Lock),
-                    (Less, GROUP_LANGUAGE, Some(PREPARE)) => Situation::Late(Request::Prepare),
+                    (Less, GROUP_LANGUAGE, Some(LOCK)) => Situation::Late(LateRequest::Lock),
+                    (Less, GROUP_LANGUAGE, Some(PREPARE)) => Situation::Late(LateRequest::Prepare),
                     (_, GROUP_LANGUAGE, _) => continue,
-                    (Less, ..) => Situation::Late(Request::ClientJob),
+                    (Less, ..) => Situation::Late(LateRequest::ClientJob),
                     (Equal, ..) if cluster.splits().any(|(parent, ..)| parent == *group) => {
-                        Situation::SplitMeets(Event::RepeatedCall)
+                        Situation::SplitMeets(SplitEvent::RepeatedCall)
                     }
                     _ => continue,
                 });

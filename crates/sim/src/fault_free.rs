@@ -25,7 +25,7 @@ use torc_core::protocol::presence::Topology;
 pub(crate) const NODES: usize = 3;
 
 #[derive(Debug)]
-pub struct Calm {
+pub struct FaultFreeCluster {
     pub nodes: Vec<Node>,
     /// The buckets that every cluster has.
     pub catalog: Arc<Catalog>,
@@ -48,7 +48,7 @@ pub struct Calm {
     inputs: VecDeque<(usize, Input)>,
 }
 
-impl Calm {
+impl FaultFreeCluster {
     /// Nodes that have introduced themselves to one another.
     #[must_use]
     pub fn new(partitions: u32, seed: u64) -> Self {
@@ -96,7 +96,7 @@ impl Calm {
                 &mut Outbox::new(),
             )
         };
-        let mut calm = Self {
+        let mut cluster = Self {
             nodes: ids.iter().enumerate().map(node).collect(),
             catalog,
             ring: Arc::clone(&ring),
@@ -111,8 +111,8 @@ impl Calm {
             ids,
             inputs: VecDeque::new(),
         };
-        calm.connect(asked);
-        calm
+        cluster.connect(asked);
+        cluster
     }
 
     fn connect(&mut self, asked: usize) {
@@ -156,7 +156,7 @@ impl Calm {
     }
 
     /// Alters or drops the messages that a node has sent since the last turn.
-    pub(crate) fn alter_words(&mut self, of: usize, mut alter: impl FnMut(&Envelope) -> Option<Envelope>) {
+    pub(crate) fn alter_messages(&mut self, of: usize, mut alter: impl FnMut(&Envelope) -> Option<Envelope>) {
         let speaker = self.ids[of];
         self.inputs.retain_mut(|(_, input)| match input {
             Input::Message { from, envelope } if *from == speaker => {

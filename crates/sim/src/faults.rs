@@ -17,7 +17,7 @@ use crate::world::events::{Alarm, Event};
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
-use crate::world::observations::{Happening, Loss};
+use crate::world::observations::{LossKind, Observation};
 
 /// A slow peer's messages take at most so many microseconds more.
 pub(crate) const SLOW_PEER_US_MAX: u64 = 2_000_000;
@@ -25,7 +25,7 @@ pub(crate) const SLOW_PEER_US_MAX: u64 = 2_000_000;
 const REST_FACTOR: u64 = 100;
 
 /// Decides when a whole data centre is cut off.
-const PLACES_STREAM: u64 = 20;
+const DATA_CENTRES_STREAM: u64 = 20;
 /// Decides how full a full disk is.
 const SPACES_STREAM: u64 = 21;
 /// How many of a hundred full disks take nothing at all.
@@ -41,14 +41,14 @@ enum Ongoing {
     Slow(usize),
     Reads(usize),
     Full(usize),
-    Stranger(usize),
+    ForeignNode(usize),
 }
 
 #[derive(Debug)]
 pub(crate) struct Faults {
     rng: Rng,
     /// Decides when a whole data centre is cut off.
-    places_rng: Rng,
+    data_centres_rng: Rng,
     /// Decides how full a full disk is.
     spaces_rng: Rng,
     ongoing: Vec<Option<Ongoing>>,
@@ -65,7 +65,7 @@ impl Faults {
             world.schedule(at, Event::Outside(Alarm::Fault));
         }
         Self {
-            places_rng: Rng::new(world.setup.seed, PLACES_STREAM),
+            data_centres_rng: Rng::new(world.setup.seed, DATA_CENTRES_STREAM),
             spaces_rng: Rng::new(world.setup.seed, SPACES_STREAM),
             rng,
             ongoing: Vec::new(),
@@ -118,7 +118,7 @@ impl Faults {
                 world.hosts[host].disk.is_full = false;
                 world.tell_health(host);
             }
-            Some(Ongoing::Stranger(host)) => world.hosts[host].has_stranger = false,
+            Some(Ongoing::ForeignNode(host)) => world.hosts[host].has_foreign_node = false,
         }
     }
 
@@ -203,9 +203,9 @@ impl Faults {
                 world.tell_health(host);
                 self.last(Ongoing::Full(host), 8_000_000, world);
             }
-            FaultKind::Stranger => {
-                world.hosts[host].has_stranger = true;
-                self.last(Ongoing::Stranger(host), 6_000_000, world);
+            FaultKind::ForeignNode => {
+                world.hosts[host].has_foreign_node = true;
+                self.last(Ongoing::ForeignNode(host), 6_000_000, world);
             }
         }
     }
@@ -243,7 +243,7 @@ impl Faults {
         let mut ways = Vec::new();
         let mut pairs: Vec<(usize, usize)> = self.peers(host, world).into_iter().map(|peer| (host, peer)).collect();
         let dcs = world.setup.dcs;
-        if dcs > 1 && self.places_rng.percent(50) {
+        if dcs > 1 && self.data_centres_rng.percent(50) {
             // All of its data centre from all others.
             let is_near = |other: &usize| dc_of(*other, dcs) == dc_of(host, dcs);
             let (near, far): (Vec<usize>, Vec<usize>) = (0..world.hosts.len()).partition(is_near);
@@ -336,8 +336,8 @@ impl Faults {
             world.trace.event(world.now_us, host, || {
                 format!("a file with {first:?} to {last:?} is damaged")
             });
-            let loss = Loss::Known;
-            world.happenings.push(Happening::Lost {
+            let loss = LossKind::Known;
+            world.observations.push(Observation::Lost {
                 host,
                 before,
                 hints: Vec::new(),
@@ -367,11 +367,11 @@ impl Faults {
                 format!("{:?}: {}", key.name, StoreError::Damaged)
             });
             let before = Records::from([(key.name.clone(), record)]);
-            world.happenings.push(Happening::Lost {
+            world.observations.push(Observation::Lost {
                 host,
                 before,
                 hints: Vec::new(),
-                loss: Loss::Known,
+                loss: LossKind::Known,
             });
             if self.rng.percent(40) {
                 world.scrub(host);

@@ -186,13 +186,13 @@ fn scenarios_command(seeds: u64) -> ExitCode {
 fn cost_command() -> ExitCode {
     const REQUESTS: u64 = 10_000;
     for nodes in [3, 10, 100, 1_000] {
-        let mut calm = torc_sim::fault_free::Calm::of_size(nodes, 1_024, 1);
+        let mut cluster = torc_sim::fault_free::FaultFreeCluster::of_size(nodes, 1_024, 1);
         // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
         for keys in [1, 10_000] {
             let (mut steps, mut seconds) = (0, f64::MAX);
             for _ in 0..4 {
                 let before = cpu_seconds();
-                steps = torc_sim::measure::rate::one_by_one(&mut calm, REQUESTS, keys);
+                steps = torc_sim::measure::rate::one_by_one(&mut cluster, REQUESTS, keys);
                 seconds = seconds.min(cpu_seconds() - before);
             }
             let [steps, us] = [steps as f64, seconds * 1e6].map(|all| all / REQUESTS as f64);
@@ -219,8 +219,8 @@ fn groups_command() -> ExitCode {
 
 /// How gossip fares at each size, or at one: a death, and a while of a fifth of all messages lost.
 fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
-    use torc_sim::gossip::Weather;
-    use torc_sim::measure::gossip::{death, peace};
+    use torc_sim::gossip::LinkQuality;
+    use torc_sim::measure::gossip::{death, steady_state};
     const DEATHS: u64 = 5;
     const DAY_S: u64 = 86_400;
     let sizes = match nodes {
@@ -230,19 +230,19 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
     let mut false_deaths = 0;
     for (nodes, seconds) in sizes {
         let started = Instant::now();
-        let peace = peace(nodes, Weather::FOUL, seconds, 1);
+        let steady_state = steady_state(nodes, LinkQuality::LOSSY, seconds, 1);
         println!(
             "{nodes:>5} nodes, loss 20 %, {seconds} s: {} false deaths, {} suspicions, {:.0} bytes and {:.1} messages \
              per node and second ({:.1} s to simulate)",
-            peace.false_deaths,
-            peace.suspicions,
-            peace.bytes_a_second,
-            peace.messages_a_second,
+            steady_state.false_deaths,
+            steady_state.suspicions,
+            steady_state.bytes_a_second,
+            steady_state.messages_a_second,
             started.elapsed().as_secs_f64()
         );
-        for (name, weather) in [("none", Weather::FAIR), ("20 %", Weather::FOUL)] {
+        for (name, links) in [("none", LinkQuality::LOSSLESS), ("20 %", LinkQuality::LOSSY)] {
             let deaths = if nodes < 1_000 { DEATHS } else { 2 };
-            let spreads: Vec<_> = (1..=deaths).map(|seed| death(nodes, weather, seed * 7_919)).collect();
+            let spreads: Vec<_> = (1..=deaths).map(|seed| death(nodes, links, seed * 7_919)).collect();
             let suspected = spreads.iter().map(|spread| spread.suspected_s).sum::<f64>() / deaths as f64;
             let noticed = spreads.iter().map(|spread| spread.noticed_s).sum::<f64>() / deaths as f64;
             let rounds = spreads.iter().map(|spread| spread.rounds).sum::<f64>() / deaths as f64;
@@ -251,7 +251,7 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
                  {rounds:.1} periods later"
             );
         }
-        false_deaths += peace.false_deaths;
+        false_deaths += steady_state.false_deaths;
     }
     if false_deaths == 0 {
         ExitCode::SUCCESS
@@ -262,14 +262,14 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
 
 /// What a plan costs at each size, in CPU time, and how many replicas it moves.
 fn placement_command() -> ExitCode {
-    use torc_sim::measure::placements::{ChangeRequest, World};
+    use torc_sim::measure::placements::{ChangeRequest, PlannedCluster};
     println!(
         "{:>6} {:>10}  {:<24} {:>9} {:>8}",
         "nodes", "partitions", "change", "copies", "seconds"
     );
     for (nodes, partitions) in [(3, 256), (10, 256), (100, 1_024), (1_000, 4_096), (1_000, 16_384)] {
         let before = cpu_seconds();
-        let world = World::new(nodes, partitions);
+        let planned = PlannedCluster::new(nodes, partitions);
         let print = |change_request: &str, copies: usize, seconds: f64| {
             println!("{nodes:>6} {partitions:>10}  {change_request:<24} {copies:>9} {seconds:>8.3}");
         };
@@ -283,9 +283,9 @@ fn placement_command() -> ExitCode {
             ChangeRequest::OneIsLost,
             ChangeRequest::AsManyJoin,
         ] {
-            let world = world.with(change_request);
+            let planned = planned.with(change_request);
             let before = cpu_seconds();
-            let moves = world.moves();
+            let moves = planned.moves();
             print(change_request.name(), moves, cpu_seconds() - before);
         }
     }
@@ -339,7 +339,7 @@ fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
     let report = run(seed, steps_kept);
     println!("{:#?}", torc_sim::setup::Setup::draw(seed));
     println!("\nwhat befell them:");
-    for event in &report.befell {
+    for event in &report.incidents {
         println!("{event}");
     }
     for (host, steps) in report.last_steps.iter().enumerate() {

@@ -21,7 +21,7 @@ pub struct Report {
     /// The last steps of each node, if a text trace was kept.
     pub last_steps: Vec<Vec<String>>,
     /// All that happened to the nodes, if a text trace was kept.
-    pub befell: Vec<String>,
+    pub incidents: Vec<String>,
     /// Every key's puts, if a text trace was kept.
     pub traces: Vec<String>,
 }
@@ -37,7 +37,7 @@ impl Report {
             met: world.coverage.met.clone(),
             traces,
             last_steps: (0..world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
-            befell: trace.befell().to_vec(),
+            incidents: trace.incidents().to_vec(),
         }
     }
 }

@@ -73,13 +73,13 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
 
 /// The key of each operation is its place in the batch.
 fn request(number: u64, operations: &[Operation]) -> String {
-    let item = |(place, Operation { op, bucket }): (usize, &Operation)| {
+    let item = |(position, Operation { op, bucket }): (usize, &Operation)| {
         let rest = match *op {
             "put" => r#","value":"dg==""#,
             "delete" => r#","blind":true"#,
             _ => "",
         };
-        format!(r#"{{"op":"{op}","bucket":"{bucket}","key":"{place}"{rest}}}"#)
+        format!(r#"{{"op":"{op}","bucket":"{bucket}","key":"{position}"{rest}}}"#)
     };
     let items: Vec<String> = operations.iter().enumerate().map(item).collect();
     let (key, items) = (secrets::text(number), items.join(","));

@@ -104,8 +104,8 @@ impl Machines {
         });
         let voters = views.next().flatten().unwrap_or_default();
         let is_there = |voter: &MemberId| world.ring.member(voter.node).is_some() && has_its_log(*voter, world);
-        let is_sound = voters.len() >= VOTERS_MIN && voters.iter().all(is_there) && !self.is_removing();
-        is_sound && views.all(|other| other.as_ref() == Some(&voters))
+        let is_healthy = voters.len() >= VOTERS_MIN && voters.iter().all(is_there) && !self.is_removing();
+        is_healthy && views.all(|other| other.as_ref() == Some(&voters))
     }
 }
 

@@ -26,7 +26,7 @@ use crate::rng::Rng;
 use crate::setup::access::AccessPlan;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
-use crate::world::observations::Happening;
+use crate::world::observations::Observation;
 
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.
@@ -37,7 +37,7 @@ const NOTICED_US: u64 = 2_500_000;
 const REST_US_MAX: u64 = 200_000_000;
 
 /// A seed being run.
-struct Run {
+struct AccessRun {
     world: World,
     plan: AccessPlan,
     rng: Rng,
@@ -56,7 +56,7 @@ pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
     for alarm in [Alarm::Ring, Alarm::Tend] {
         world.schedule(TEND_US, Event::Outside(alarm));
     }
-    let mut run = Run {
+    let mut run = AccessRun {
         plan,
         rng: Rng::new(seed, STREAM),
         faults: Faults::new(&mut world, until_us),
@@ -72,9 +72,9 @@ pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
     Report::of(&run.world, ended, Vec::new())
 }
 
-impl Run {
+impl AccessRun {
     fn play(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.setup.hostile_us)?;
+        self.run_for(self.world.setup.hostile_us)?;
         self.faults.stop(&mut self.world);
         (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
         let give_up_us = self.world.now_us + REST_US_MAX;
@@ -84,7 +84,7 @@ impl Run {
             if !self.world.ring.cluster().is_secured() && self.world.now_us >= self.waits_until_us {
                 self.requests.ask(host, &mut self.world)?;
             }
-            self.go_on_for(1_000_000)?;
+            self.run_for(1_000_000)?;
             let verdict = dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world));
             if (verdict.is_ok() && !self.machines.is_removing()) || self.world.now_us >= give_up_us {
                 return verdict;
@@ -92,9 +92,9 @@ impl Run {
         }
     }
 
-    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+    fn run_for(&mut self, us: u64) -> Result<(), Violation> {
         let until_us = self.world.now_us + us;
-        self.look()?;
+        self.check_effects()?;
         while let Some(alarm) = self.world.advance(until_us) {
             let is_hostile = self.world.now_us < self.world.setup.hostile_us;
             match alarm {
@@ -104,7 +104,7 @@ impl Run {
                 Some(Alarm::Tend) => self.tend()?,
                 Some(_) | None => {}
             }
-            self.look()?;
+            self.check_effects()?;
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ impl Run {
         let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
         match self.rng.below(100) {
             0..25 => self.machines.advance(host, world),
-            25..29 if self.plan.returns_late => self.machines.go_back(host, world),
+            25..29 if self.plan.has_late_downgrades => self.machines.go_back(host, world),
             25..29 if !is_securing => {
                 self.machines.go_back(host, world);
                 self.waits_until_us = world.now_us + NOTICED_US;
@@ -168,9 +168,9 @@ impl Run {
     }
 
     /// Checks the effects of the last event.
-    fn look(&mut self) -> Result<(), Violation> {
-        for happening in take(&mut self.world.happenings) {
-            if let Happening::Noticed(host, Notice::Decided { command, result, .. }) = happening {
+    fn check_effects(&mut self) -> Result<(), Violation> {
+        for observation in take(&mut self.world.observations) {
+            if let Observation::Noticed(host, Notice::Decided { command, result, .. }) = observation {
                 self.requests.on_decided(host, &command, result, &mut self.world);
             }
         }

@@ -6,7 +6,7 @@ use torc_core::base::features::UPKEEP;
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
 
-use crate::available::Run;
+use crate::available::AvailableRun;
 use crate::checkers::Violation;
 use crate::setup::kinds::RunKind;
 use crate::world::membership::Standing;
@@ -18,7 +18,7 @@ const UPGRADE_START_S_MAX: u64 = 241;
 /// An address that nobody has asked for before.
 const LAST: &str = "last";
 
-impl Run {
+impl AvailableRun {
     /// Somebody wants a member to have another address.
     pub(super) fn decide(&mut self) -> Result<(), Violation> {
         let host = self.decisions_rng.index(self.world.hosts.len());
@@ -105,7 +105,7 @@ impl Run {
                 .chain(0..drawn)
                 .find(|host| self.world.cluster_at(*host).is_some());
             self.propose(running.unwrap_or(drawn), 0, |member| member.address = LAST.into());
-            self.go_on_for(2_000_000)?;
+            self.run_for(2_000_000)?;
             let known: Vec<Option<&Cluster>> = self
                 .world
                 .standing(Standing::Wanted)

@@ -9,7 +9,7 @@ use torc_core::model::command::{Command, Get, Keys, KeysStart, KeysWant, List, O
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::available::Run;
+use crate::available::AvailableRun;
 use crate::checkers::Violation;
 use crate::checkers::listing::{self, Listed};
 use crate::history::puts::KeyId;
@@ -22,7 +22,7 @@ const TIMEOUT_MS: u32 = 2_000;
 /// Small pages: their boundaries are what is tested.
 const PAGE: u32 = 2;
 
-impl Run {
+impl AvailableRun {
     /// What each key shows, read at all replicas.
     pub(super) fn read_everything(&mut self) -> Result<Vec<Shown>, Violation> {
         // Repairing a damaged record may show its replica that it has forgotten something: then it rebuilds.
@@ -30,14 +30,14 @@ impl Run {
             for key in 0..self.history.keys.len() {
                 self.read(key, QuorumSize::One)?;
             }
-            self.go_on_for(1_000_000)?;
+            self.run_for(1_000_000)?;
             self.become_whole()?;
         }
         let mut all = Vec::new();
         for key in 0..self.history.keys.len() {
             all.push(self.read(key, QuorumSize::All)?);
         }
-        self.go_on_for(6_000_000)?;
+        self.run_for(6_000_000)?;
         Ok(all)
     }
 
@@ -143,9 +143,9 @@ impl Run {
                 continue;
             };
             let give_up_us = self.world.now_us + u64::from(TIMEOUT_MS) * 1_500;
-            self.look()?;
+            self.check_effects()?;
             while self.world.now_us < give_up_us && self.last_reply.as_ref().is_none_or(|last| last.0 != request) {
-                self.go_on_for(5_000)?;
+                self.run_for(5_000)?;
             }
             match self.last_reply.take() {
                 Some((answered, outcome)) if answered == request && !matches!(outcome, Outcome::Failed(_)) => {
@@ -153,7 +153,7 @@ impl Run {
                 }
                 other => last = other,
             }
-            self.go_on_for(500_000)?;
+            self.run_for(500_000)?;
         }
         Violation::new(
             "availability",

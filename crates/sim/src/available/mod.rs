@@ -21,13 +21,13 @@ use crate::checkers::{
 };
 use crate::faults::Faults;
 use crate::history::History;
-use crate::history::puts::Fate;
+use crate::history::puts::WriteFate;
 use crate::history::reads::Shown;
 use crate::report::Report;
 use crate::rng::Rng;
-use crate::workloads::abandoned_keys::Leavers;
+use crate::workloads::abandoned_keys::AbandonedKeys;
 use crate::workloads::hot_key::HotKeyWorkload;
-use crate::workloads::key_value::Clients;
+use crate::workloads::key_value::KeyValueClients;
 use crate::workloads::operator::Operator;
 use crate::workloads::redis::RedisClients;
 use crate::world::World;
@@ -48,23 +48,23 @@ const REBUILD_US_MAX: u64 = 400_000_000;
 /// A run with more steps than this does not end.
 const STEPS_MAX: u64 = 3_000_000;
 
-/// Plays a run with available buckets. With `tells_trace`, the report has every key's puts as text.
-pub(crate) fn run(world: World, tells_trace: bool) -> Report {
-    let mut run = Run::new(world);
+/// Plays a run with available buckets. With `keeps_trace`, the report has every key's puts as text.
+pub(crate) fn run(world: World, keeps_trace: bool) -> Report {
+    let mut run = AvailableRun::new(world);
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
-    let keys = if tells_trace { run.history.keys.len() } else { 0 };
+    let keys = if keeps_trace { run.history.keys.len() } else { 0 };
     let traces = (0..keys).map(|key| run.history.trace_of(key)).collect();
     Report::of(&run.world, ended, traces)
 }
 
 /// A seed being run.
-struct Run {
+struct AvailableRun {
     world: World,
     history: History,
-    clients: Clients,
+    clients: KeyValueClients,
     redis: RedisClients,
     hot_key: HotKeyWorkload,
-    leavers: Leavers,
+    abandoned_keys: AbandonedKeys,
     faults: Faults,
     dots: Dots,
     stamps: Stamps,
@@ -72,47 +72,47 @@ struct Run {
     decisions_rng: Rng,
     /// The last entry of the cluster group that each host has shown to know.
     decisions_known: Vec<u64>,
-    hostile_until_us: u64,
+    hostile_us: u64,
     is_half_over: bool,
     last_reply: Option<(RequestId, Outcome)>,
 }
 
-impl Run {
+impl AvailableRun {
     fn new(mut world: World) -> Self {
         let history = History::new(&world);
-        let hostile_until_us = world.setup.hostile_us;
+        let hostile_us = world.setup.hostile_us;
         let faulty_us = world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
         if let Some(plan) = &world.setup.tombstone_gc {
             let at = plan.every_us;
             world.schedule(at, Event::Outside(Alarm::Gc));
         }
         Self {
-            operator: Operator::new(&mut world, hostile_until_us + faulty_us),
+            operator: Operator::new(&mut world, hostile_us + faulty_us),
             decisions_rng: Rng::new(world.setup.seed, DECISIONS_STREAM),
             decisions_known: vec![0; world.hosts.len()],
-            clients: Clients::new(&mut world, &history, hostile_until_us),
-            redis: RedisClients::new(&mut world, hostile_until_us),
-            hot_key: HotKeyWorkload::new(&mut world, hostile_until_us),
-            leavers: Leavers::new(&mut world, hostile_until_us),
-            faults: Faults::new(&mut world, hostile_until_us + faulty_us),
+            clients: KeyValueClients::new(&mut world, &history, hostile_us),
+            redis: RedisClients::new(&mut world, hostile_us),
+            hot_key: HotKeyWorkload::new(&mut world, hostile_us),
+            abandoned_keys: AbandonedKeys::new(&mut world, hostile_us),
+            faults: Faults::new(&mut world, hostile_us + faulty_us),
             world,
             history,
             dots: Dots::default(),
             stamps: Stamps::default(),
-            hostile_until_us,
+            hostile_us,
             is_half_over: false,
             last_reply: None,
         }
     }
 
     fn play(&mut self) -> Result<(), Violation> {
-        self.go_on_until(self.hostile_until_us)?;
-        if self.world.setup.compares_late {
+        self.run_until(self.hostile_us)?;
+        if self.world.setup.pauses_anti_entropy {
             (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
         }
         // Clients rest, with an occasional fault, for as long as tombstone GC takes.
         let faulty_us = self.world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
-        self.go_on_for(faulty_us)?;
+        self.run_for(faulty_us)?;
         self.calm()?;
         self.agree()?;
         self.heal_unread()?;
@@ -129,13 +129,13 @@ impl Run {
 
     /// Nobody touches anything for minutes: what comes back by itself has the time for it.
     fn rest(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.setup.rest_us)?;
+        self.run_for(self.world.setup.rest_us)?;
         self.become_whole()?;
         self.heal_unread()
     }
 
     /// Runs the world until a time.
-    fn go_on_until(&mut self, until_us: u64) -> Result<(), Violation> {
+    fn run_until(&mut self, until_us: u64) -> Result<(), Violation> {
         while let Some(alarm) = self.world.advance(until_us) {
             match alarm {
                 None => {}
@@ -147,20 +147,20 @@ impl Run {
                     self.redis.on_alarm(client, wait, &mut self.history, &mut self.world)?
                 }
                 Some(Alarm::HotKeyWorkload(turn)) => self.hot_key.on_alarm(turn, &mut self.world)?,
-                Some(Alarm::Leaver(client, wait)) => {
-                    self.leavers
+                Some(Alarm::AbandonedKeys(client, wait)) => {
+                    self.abandoned_keys
                         .on_alarm(client, wait, &mut self.history, &mut self.world)?
                 }
                 Some(Alarm::Fault) => {
                     self.decide()?;
                     self.faults.strike(&self.history, &mut self.world);
                 }
-                Some(Alarm::Gc) => self.look_for_dead(),
+                Some(Alarm::Gc) => self.trigger_tombstone_gc(),
                 Some(Alarm::Ring) => self.operator.change_ring(&mut self.world),
                 Some(Alarm::Tend) => self.operator.tend(&mut self.world),
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
             }
-            self.look()?;
+            self.check_effects()?;
             if self.world.trace.steps() > STEPS_MAX {
                 return Violation::new("bounds", format!("the run has taken {STEPS_MAX} steps and goes on"));
             }
@@ -175,14 +175,14 @@ impl Run {
         for host in 0..self.world.hosts.len() {
             self.world.pause_work(host, Work::Hints, false);
         }
-        self.look()?;
+        self.check_effects()?;
         let late_us = self.world.setup.network.tail_us_max.max(CLOCKS_SETTLE_US);
         let tail_is_used = self.world.setup.network.tail > 0;
         let rest_us = if tail_is_used { late_us } else { CLOCKS_SETTLE_US };
         // Whoever was being stopped or was down has come back by now.
-        self.go_on_for(15_000_000)?;
+        self.run_for(15_000_000)?;
         self.world.dial();
-        self.go_on_for(rest_us)?;
+        self.run_for(rest_us)?;
         self.become_whole()
     }
 
@@ -194,20 +194,20 @@ impl Run {
                 return Violation::new("availability", self.why_not_whole());
             }
             self.restart_failed();
-            self.go_on_for(1_000_000)?;
+            self.run_for(1_000_000)?;
         }
         Ok(())
     }
 
-    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
-        self.go_on_until(self.world.now_us + us)
+    fn run_for(&mut self, us: u64) -> Result<(), Violation> {
+        self.run_until(self.world.now_us + us)
     }
 
     /// All replicas come to hold the same without anybody reading a key: anti-entropy alone must see to that.
     fn heal_unread(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + HEAL_US_MAX;
         loop {
-            self.go_on_for(ROUND_US)?;
+            self.run_for(ROUND_US)?;
             self.become_whole()?;
             match hints::check_rest(&self.world).and_then(|()| convergence::check(&self.world)) {
                 Err(found) if self.world.now_us >= give_up_us => {
@@ -227,7 +227,7 @@ impl Run {
         for host in 0..self.world.hosts.len() {
             self.world.scrub(host);
         }
-        self.go_on_for(20_000_000)?;
+        self.run_for(20_000_000)?;
         self.become_whole()?;
         scrubbing::check(&self.world)
     }
@@ -245,7 +245,7 @@ impl Run {
         self.clients.are_done()
             && self.redis.are_done()
             && self.hot_key.is_done()
-            && self.leavers.are_done()
+            && self.abandoned_keys.are_done()
             && moving::unrest(&self.world).is_none()
             && self.world.standing(Standing::Wanted).all(|host| {
                 self.world.hosts[host]
@@ -293,7 +293,7 @@ impl Run {
         }
         for id in 0..self.history.puts.len() {
             request_ids::check_once(&self.history, id)?;
-            if self.history.puts[id].fate == Fate::Pending {
+            if self.history.puts[id].fate == WriteFate::Pending {
                 return Violation::new("bounds", format!("put {id} was never answered"));
             }
             self.world.trace.fold(self.history.puts[id].fate as u64);

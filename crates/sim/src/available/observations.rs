@@ -7,28 +7,28 @@ use torc_core::model::key::RecordKey;
 use torc_core::node::Node;
 use torc_core::protocol::effect::Notice;
 
-use crate::available::Run;
+use crate::available::AvailableRun;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
 use crate::history::keys::{CleanedUp, HandedOver};
 use crate::world::disk::Changed;
 use crate::world::image::Records;
-use crate::world::observations::{Happening, Loss};
+use crate::world::observations::{LossKind, Observation};
 
-impl Run {
+impl AvailableRun {
     /// Checks what the last event brought about.
-    pub(super) fn look(&mut self) -> Result<(), Violation> {
-        while !self.world.happenings.is_empty() {
-            for happening in std::mem::take(&mut self.world.happenings) {
-                self.on_happening(happening)?;
+    pub(super) fn check_effects(&mut self) -> Result<(), Violation> {
+        while !self.world.observations.is_empty() {
+            for observation in std::mem::take(&mut self.world.observations) {
+                self.on_observation(observation)?;
             }
         }
         Ok(())
     }
 
-    fn on_happening(&mut self, happening: Happening) -> Result<(), Violation> {
-        match happening {
-            Happening::Replied(request, outcome) => {
+    fn on_observation(&mut self, observation: Observation) -> Result<(), Violation> {
+        match observation {
+            Observation::Replied(request, outcome) => {
                 if let Some(judged) = self
                     .redis
                     .on_reply(request, &outcome, &mut self.history, &mut self.world)
@@ -38,9 +38,9 @@ impl Run {
                 if let Some(judged) = self.hot_key.on_reply(request, &outcome, &mut self.world) {
                     return judged;
                 }
-                if let Some(judged) = self
-                    .leavers
-                    .on_reply(request, &outcome, &mut self.history, &mut self.world)
+                if let Some(judged) =
+                    self.abandoned_keys
+                        .on_reply(request, &outcome, &mut self.history, &mut self.world)
                 {
                     return judged;
                 }
@@ -48,15 +48,16 @@ impl Run {
                 self.clients
                     .on_reply(request, outcome, &mut self.history, &mut self.world)
             }
-            Happening::HungUp(request) => {
+            Observation::HungUp(request) => {
                 self.redis.on_hung_up(request, &mut self.history, &mut self.world);
                 self.hot_key.on_hung_up(request, &mut self.world);
-                self.leavers.on_hung_up(request, &mut self.history, &mut self.world);
+                self.abandoned_keys
+                    .on_hung_up(request, &mut self.history, &mut self.world);
                 self.clients.on_hung_up(request, &mut self.history, &mut self.world);
                 Ok(())
             }
-            Happening::Asked(name, record) => self.stamps.check(&mut self.history, &name, &record, &self.world),
-            Happening::Applied(host, changed) | Happening::Kept(host, changed) => {
+            Observation::Asked(name, record) => self.stamps.check(&mut self.history, &name, &record, &self.world),
+            Observation::Applied(host, changed) | Observation::Kept(host, changed) => {
                 self.history.learn(&changed);
                 self.dots.check(&changed)?;
                 self.hot_key.on_applied(&changed);
@@ -65,8 +66,8 @@ impl Run {
                 self.on_forgotten(forgot, host, &changed);
                 Ok(())
             }
-            Happening::Removed(host, name, record) => self.on_removed(host, name, record),
-            Happening::Delivered(host, hint) => {
+            Observation::Removed(host, name, record) => self.on_removed(host, name, record),
+            Observation::Delivered(host, hint) => {
                 hints::check_delivered(&self.history, host, &hint, &self.world)?;
                 self.history.on_hint_gone(&hint.key, &self.world);
                 if let Some(key) = self.history.key_of(&hint.key)
@@ -77,7 +78,7 @@ impl Run {
                 }
                 Ok(())
             }
-            Happening::Lost {
+            Observation::Lost {
                 host,
                 before,
                 hints,
@@ -93,7 +94,7 @@ impl Run {
                 self.history.on_hints_lost(&hints, &self.world);
                 Ok(())
             }
-            Happening::Moved => {
+            Observation::Moved => {
                 for key in 0..self.history.keys.len() {
                     if self.history.follow(key, &self.world) {
                         moving::check(&self.history, key, &self.world)?;
@@ -101,7 +102,7 @@ impl Run {
                 }
                 Ok(())
             }
-            Happening::Noticed(host, notice) => {
+            Observation::Noticed(host, notice) => {
                 damage::check(host, &notice, &self.world)?;
                 if let Notice::ContextPruned { key, dropped } = notice {
                     self.history.on_pruned(host, &key, &dropped);
@@ -119,7 +120,7 @@ impl Run {
             self.redis.on_lost(&name);
             self.hot_key.on_lost(&name, &mut self.world);
             let before = Records::from([(name, record)]);
-            self.history.on_lost(host, &before, Loss::Known, &self.world);
+            self.history.on_lost(host, &before, LossKind::Known, &self.world);
             return Ok(());
         }
         // A node that reads don't ask may clean up: it has left, or restarts its transfer.

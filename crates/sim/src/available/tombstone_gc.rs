@@ -3,7 +3,7 @@
 
 use torc_core::protocol::work::Work;
 
-use crate::available::{ROUND_US, Run};
+use crate::available::{AvailableRun, ROUND_US};
 use crate::checkers::Violation;
 use crate::setup::GcPlan;
 use crate::world::events::{Alarm, Event};
@@ -15,15 +15,15 @@ const GC_US: u64 = 260_000_000;
 /// How much longer than clients go on a host is away, in microseconds.
 const AWAY_US: u64 = 230_000_000;
 
-impl Run {
+impl AvailableRun {
     /// Operators trigger tombstone GC, again and again.
-    pub(super) fn look_for_dead(&mut self) {
+    pub(super) fn trigger_tombstone_gc(&mut self) {
         let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
         };
         self.upgrade_a_member();
-        let is_hostile = self.world.now_us < self.hostile_until_us + plan.faulty_us;
-        if is_hostile && self.world.now_us >= self.hostile_until_us / 2 {
+        let is_hostile = self.world.now_us < self.hostile_us + plan.faulty_us;
+        if is_hostile && self.world.now_us >= self.hostile_us / 2 {
             self.begin_absences(&plan);
         }
         for host in 0..self.world.hosts.len() {
@@ -47,22 +47,21 @@ impl Run {
             self.world.hosts[restored].copy = Some(self.world.hosts[restored].disk.copy());
         }
         if let Some(host) = plan.away {
-            self.world
-                .kill(host, Death::Process, self.hostile_until_us / 2 + AWAY_US);
+            self.world.kill(host, Death::Process, self.hostile_us / 2 + AWAY_US);
         }
     }
 
     /// Everything dead is collected; then the one disk that is ever replaced is restored from its old copy.
     pub(super) fn gc_in_calm(&mut self) -> Result<(), Violation> {
-        self.go_on_for(GC_US)?;
+        self.run_for(GC_US)?;
         if self.world.setup.ring.is_some() {
             self.move_after_tombstone_gc()?;
         }
         let host = self.world.setup.restored;
         if self.world.hosts[host].copy.is_some() {
             self.world.restore(host, 1_000_000);
-            self.look()?;
-            self.go_on_for(5_000_000)?;
+            self.check_effects()?;
+            self.run_for(5_000_000)?;
         }
         self.become_whole()?;
         self.heal_unread()
@@ -72,11 +71,11 @@ impl Run {
     /// promises.
     fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
-        self.go_on_for(ROUND_US)?;
+        self.run_for(ROUND_US)?;
         self.become_whole()?;
         for host in 0..self.world.hosts.len() {
             (0..host).for_each(|peer| self.world.connect(host, peer));
         }
-        self.go_on_for(ROUND_US)
+        self.run_for(ROUND_US)
     }
 }

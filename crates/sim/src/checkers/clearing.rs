@@ -4,7 +4,7 @@
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
 use crate::history::History;
-use crate::history::puts::{Fate, Flush, KeyId, PutId, PutTrace};
+use crate::history::puts::{Flush, KeyId, PutHistory, PutId, WriteFate};
 
 /// Judges what a strict read showed.
 pub(crate) fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
@@ -44,7 +44,7 @@ fn check_hidden(history: &History, key: KeyId, read: &StrictRead) -> Result<(), 
     }
     let is_owed = |id: &&PutId| {
         let put = &history.puts[**id];
-        let is_seen = put.fate == Fate::Acknowledged && put.strict && put.ended_us < read.started_us;
+        let is_seen = put.fate == WriteFate::Acknowledged && put.strict && put.ended_us < read.started_us;
         is_seen && put.w + read.r > info.n && !put.is_quorum_void && !may_be_cleared(history, **id)
     };
     match info.puts.iter().find(is_owed) {
@@ -66,23 +66,23 @@ pub(crate) fn may_be_cleared(history: &History, id: PutId) -> bool {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     history.flushes.iter().any(|flush| {
-        let was_over = flush.fate == Fate::Acknowledged
+        let was_over = flush.fate == WriteFate::Acknowledged
             && flush.ended_us < put.started_us
             && flush.is_strict
             && put.strict
             && flush.w + put.w > key.n
             && !flush.is_void
             && key.lost_at_us.is_none_or(|at| at < flush.started_us);
-        flush.fate != Fate::NotApplied && !was_over
+        flush.fate != WriteFate::NotApplied && !was_over
     })
 }
 
 /// True if the put was acknowledged before the clear began, by replicas of which the clear has heard.
-fn hides(flush: &Flush, put: &PutTrace, n: u8, lost_at_us: Option<u64>) -> bool {
-    flush.fate == Fate::Acknowledged
+fn hides(flush: &Flush, put: &PutHistory, n: u8, lost_at_us: Option<u64>) -> bool {
+    flush.fate == WriteFate::Acknowledged
         && flush.is_strict
         && !flush.is_void
-        && put.fate == Fate::Acknowledged
+        && put.fate == WriteFate::Acknowledged
         && put.strict
         && put.ended_us < flush.started_us
         // A request that is asked again may be applied again, later, by a replica that knows of no answer to it.

@@ -4,14 +4,14 @@
 use crate::checkers::{Violation, clearing};
 use crate::history::History;
 use crate::history::contexts::clock_of;
-use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
     for &id in &history.keys[key].puts {
         let put = &history.puts[id];
-        if put.fate != Fate::Acknowledged || put.is_void {
+        if put.fate != WriteFate::Acknowledged || put.is_void {
             continue;
         }
         if history.keys[key].keeps_siblings() {
@@ -59,7 +59,7 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
     if let Some(&winner) = shown.puts.first() {
         let winner = &history.puts[winner];
         // With overlapping quorums the later put saw the earlier one, whatever the clocks said.
-        let must_lose = winner.fate == Fate::Acknowledged
+        let must_lose = winner.fate == WriteFate::Acknowledged
             && winner.ended_us < put.started_us
             && winner.w + put.w > key.n
             && winner.strict

@@ -3,7 +3,7 @@
 
 use crate::checkers::Violation;
 use crate::history::History;
-use crate::history::puts::{Fate, KeyId};
+use crate::history::puts::{KeyId, WriteFate};
 use crate::world::membership::Standing;
 use crate::world::{World, data_centres};
 
@@ -14,7 +14,7 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         let put = &history.puts[id];
         let is_at_replicas = put.strict || world.setup.is_about_the_ring();
         let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
-        if put.fate != Fate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
+        if put.fate != WriteFate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
             continue;
         }
         // The same ring may have removed a replica. That loss is told only after the change.

@@ -6,7 +6,7 @@ use torc_core::base::time::Hlc;
 use crate::checkers::Violation;
 use crate::history::History;
 use crate::history::contexts::clock_of;
-use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::history::reads::Shown;
 
 /// A strict read that was answered.
@@ -57,7 +57,7 @@ fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Vi
     let later = info.lookup.by_clock.range((read.clock(), 0)..).map(|put| &put.1);
     for &id in info.lookup.standing.iter().chain(later) {
         let put = &history.puts[id];
-        let is_promised = put.fate == Fate::Acknowledged
+        let is_promised = put.fate == WriteFate::Acknowledged
             && put.strict
             && put.ended_us < read.started_us
             && put.w + read.r > info.n

@@ -11,7 +11,7 @@ use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
 use crate::history::History;
-use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::history::reads::payload_of;
 use crate::history::stamps::Stamp;
 use crate::world::World;
@@ -85,7 +85,7 @@ fn check_stamped(history: &mut History, id: PutId, stamp: Stamp) -> Result<(), V
     let r = answers_of(key.bucket.r, key.n);
     let is_owed = |other: PutId| {
         let before = &history.puts[other];
-        before.fate == Fate::Acknowledged
+        before.fate == WriteFate::Acknowledged
             && before.strict
             && before.ended_us < put.started_us
             && before.w + r > key.n

@@ -3,7 +3,7 @@
 
 use crate::checkers::Violation;
 use crate::history::History;
-use crate::history::puts::{Fate, KeyId};
+use crate::history::puts::{KeyId, WriteFate};
 use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
@@ -14,7 +14,7 @@ pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), 
     }
     for &id in &info.puts {
         let put = &history.puts[id];
-        if put.fate != Fate::Acknowledged || (put.is_void && !put.is_collected) {
+        if put.fate != WriteFate::Acknowledged || (put.is_void && !put.is_collected) {
             continue;
         }
         for old in put.saw.iter().filter(|old| shown.puts.contains(old)) {

@@ -11,24 +11,28 @@ mod tables;
 mod views;
 mod whole;
 
-use crate::consistent::run::{Run, run_with};
+use crate::consistent::run::{ConsistentRun, run_with};
 use crate::report::Report;
 use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
 use crate::world::World;
 
-pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
+pub(crate) fn run(plan: &GroupPlan, world: World, keeps_trace: bool) -> Report {
     match world.setup.kind {
-        RunKind::Consistent => run_with::<whole::Clients>(plan, world, tells_trace, Run::play),
-        RunKind::Tables => run_with::<tables::Clients>(plan, world, tells_trace, Run::play),
-        RunKind::Split | RunKind::Flushes => run_with::<split::Clients>(plan, world, tells_trace, Run::play),
-        RunKind::Pipelines => run_with::<split::Pipelines>(plan, world, tells_trace, Run::play),
-        RunKind::SplitRescue => run_with(plan, world, tells_trace, |run| {
-            run.play_rescue(Run::judge_rescued_lists)
+        RunKind::Consistent => run_with::<whole::WholeBucketClients>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Tables => run_with::<tables::TableClients>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Split | RunKind::Flushes => {
+            run_with::<split::ListClients>(plan, world, keeps_trace, ConsistentRun::play)
+        }
+        RunKind::Pipelines => run_with::<split::Pipelines>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::SplitRescue => run_with(plan, world, keeps_trace, |run| {
+            run.play_rescue(ConsistentRun::judge_rescued_lists)
         }),
-        RunKind::SplitTables => run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play),
-        RunKind::SplitTablesRescue => run_with(plan, world, tells_trace, |run| {
-            run.play_rescue(Run::judge_rescued_tables)
+        RunKind::SplitTables => {
+            run_with::<split_tables::SplitTableClients>(plan, world, keeps_trace, ConsistentRun::play)
+        }
+        RunKind::SplitTablesRescue => run_with(plan, world, keeps_trace, |run| {
+            run.play_rescue(ConsistentRun::judge_rescued_tables)
         }),
         kind => unreachable!("a run of the kind {kind:?} has no consistent bucket"),
     }

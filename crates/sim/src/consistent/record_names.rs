@@ -5,4 +5,4 @@ pub(crate) const HEADS: &[u8] = b"\0\x01H";
 /// A group's record of itself, which has its slots.
 pub(crate) const GROUP: &[u8] = b"\0\0C";
 /// The prepared and the decided transactions of a group.
-pub(crate) const LEDGER: &[u8] = b"\0\0B";
+pub(crate) const TRANSACTIONS: &[u8] = b"\0\0B";

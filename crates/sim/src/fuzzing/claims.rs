@@ -22,7 +22,7 @@ use torc_frontends::http::{HttpReply, NodeRequest, Route, inspect_context, parse
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
 
 use crate::checkers::Violation;
-use crate::fault_free::{Calm, NODES};
+use crate::fault_free::{FaultFreeCluster, NODES};
 use crate::fuzzing::forgery::{Ending, Script};
 use crate::rng::Rng;
 
@@ -33,7 +33,7 @@ const TURN_MS: u64 = 20;
 /// Nodes know one another by then.
 const START_MS: u64 = 2_500;
 /// Longer than any deadline of these clients.
-const PATIENCE_MS: u64 = 10_000;
+const GIVE_UP_AFTER_MS: u64 = 10_000;
 /// Most actions of a script.
 const ACTIONS_MAX: usize = 64;
 /// What clients write to; the last one is a field's name as well.
@@ -43,7 +43,7 @@ const FRESH: &str = "fresh";
 
 #[derive(Debug)]
 struct Play<'a> {
-    calm: Calm,
+    cluster: FaultFreeCluster,
     /// Without a secret, so that clients can forge all that they are given.
     seals: Seals,
     connections: Vec<Connection>,
@@ -99,7 +99,7 @@ pub fn play_beside_a_broken_peer(script: &[u8]) -> Result<(), String> {
 impl<'a> Play<'a> {
     fn begin(script: &'a [u8]) -> Self {
         let mut play = Self {
-            calm: Calm::new(PARTITIONS, 1),
+            cluster: FaultFreeCluster::new(PARTITIONS, 1),
             seals: Seals::public(),
             connections: (0..NODES as u64)
                 .map(|id| Connection::new(id, "client".into()))
@@ -112,7 +112,7 @@ impl<'a> Play<'a> {
             has_broken_peer: false,
         };
         play.pass_ms(START_MS);
-        play.calm.notices.clear();
+        play.cluster.notices.clear();
         play
     }
 
@@ -241,27 +241,27 @@ impl<'a> Play<'a> {
         let Some(raw) = parse_raw(&raw) else {
             return Err(format!("no request: {head}"));
         };
-        let wall = self.calm.now.wall;
+        let wall = self.cluster.now.wall;
         let route = route(
             &raw.method,
             &raw.target,
             &raw.headers,
             raw.body,
-            &self.calm.catalog,
+            &self.cluster.catalog,
             &self.seals,
             wall,
             &torc_core::access::Rights::Open,
         );
         let reply = match route {
             Route::Answer(reply) => reply,
-            Route::Node(NodeRequest::InspectContext(context)) => inspect_context(&context, &*self.calm.ring),
+            Route::Node(NodeRequest::InspectContext(context)) => inspect_context(&context, &*self.cluster.ring),
             Route::Node(request) => return Err(format!("{head} asks the shell for {request:?}")),
             Route::DynamoDb(..) | Route::Watch(_) | Route::Buckets | Route::Table(_) => {
                 return Err(format!("{head} asks for a table"));
             }
             Route::Command(planned) => {
                 let outcome = self.outcome(node, planned.command, head)?;
-                planned.rendering.reply(outcome, &*self.calm.ring)
+                planned.rendering.reply(outcome, &*self.cluster.ring)
             }
         };
         if let Some(context) = reply.header("torc-context").and_then(|value| value.to_str().ok()) {
@@ -285,9 +285,9 @@ impl<'a> Play<'a> {
             input.extend_from_slice(b"\r\n");
         }
         let mut client = Client {
-            catalog: Arc::clone(&self.calm.catalog),
+            catalog: Arc::clone(&self.cluster.catalog),
             seals: self.seals,
-            wall: self.calm.now.wall,
+            wall: self.cluster.now.wall,
             submitted: VecDeque::new(),
         };
         self.connections[node].receive(&mut input, &mut client);
@@ -306,15 +306,15 @@ impl<'a> Play<'a> {
     fn outcome(&mut self, node: usize, command: Command, what: &str) -> Result<Outcome, String> {
         self.next_request += 1;
         let id = RequestId(self.next_request);
-        self.calm.ask(node, id, command);
-        for _ in 0..PATIENCE_MS / TURN_MS {
+        self.cluster.ask(node, id, command);
+        for _ in 0..GIVE_UP_AFTER_MS / TURN_MS {
             self.pass_ms(0);
-            while let Some((_, request, outcome)) = self.calm.replies.pop_front() {
+            while let Some((_, request, outcome)) = self.cluster.replies.pop_front() {
                 if request == id {
                     return Ok(outcome);
                 }
             }
-            if self.calm.is_quiet() {
+            if self.cluster.is_quiet() {
                 self.pass_ms(TURN_MS);
             }
         }
@@ -324,8 +324,8 @@ impl<'a> Play<'a> {
     fn pass_ms(&mut self, ms: u64) {
         self.turn();
         for _ in 0..ms / TURN_MS {
-            self.calm.now.time = self.calm.now.time.plus_ms(TURN_MS);
-            self.calm.now.wall.0 += TURN_MS;
+            self.cluster.now.time = self.cluster.now.time.plus_ms(TURN_MS);
+            self.cluster.now.wall.0 += TURN_MS;
             self.turn();
         }
     }
@@ -333,9 +333,9 @@ impl<'a> Play<'a> {
     fn turn(&mut self) {
         if self.has_broken_peer {
             let script = &mut self.script;
-            self.calm.alter_words(BROKEN, |envelope| script.altered(envelope));
+            self.cluster.alter_messages(BROKEN, |envelope| script.altered(envelope));
         }
-        self.calm.turn();
+        self.cluster.turn();
     }
 
     fn judge(&mut self) -> Result<(), String> {
@@ -347,7 +347,7 @@ impl<'a> Play<'a> {
         }
         // Whoever fetches anything anew has begun by now.
         self.pass_ms(1_000);
-        for (node, notice) in &self.calm.notices {
+        for (node, notice) in &self.cluster.notices {
             if matches!(
                 notice,
                 Notice::Regressed | Notice::Rebuilding { .. } | Notice::StoreOutOfService
@@ -355,7 +355,7 @@ impl<'a> Play<'a> {
                 return Err(format!("node {node} says {notice:?}"));
             }
         }
-        for (number, node) in self.calm.nodes.iter().enumerate() {
+        for (number, node) in self.cluster.nodes.iter().enumerate() {
             node.readiness()
                 .map_err(|why| format!("node {number} is not ready: {why}"))?;
         }
@@ -363,8 +363,8 @@ impl<'a> Play<'a> {
     }
 
     fn judge_clocks(&self) -> Result<(), String> {
-        let wall = self.calm.now.wall.0;
-        for (number, node) in self.calm.nodes.iter().enumerate() {
+        let wall = self.cluster.now.wall.0;
+        for (number, node) in self.cluster.nodes.iter().enumerate() {
             let clock = node.clean_marker().ok_or("a store failed")?.hlc.wall().0;
             if clock > wall + CLOCK_AHEAD_MS_MAX {
                 return Err(format!("the clock of node {number} is {} ms ahead", clock - wall));

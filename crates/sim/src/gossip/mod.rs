@@ -26,21 +26,21 @@ const MEASURED_ONE_OF: u64 = 16;
 
 /// What the network does to every message.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct LinkQuality {
     /// Of a thousand messages so many are lost.
     pub loss_per_mille: u64,
     /// The shortest and the longest delay, in microseconds.
     pub delay_us: (u64, u64),
 }
 
-impl Weather {
+impl LinkQuality {
     /// Nothing is lost.
-    pub const FAIR: Self = Self {
+    pub const LOSSLESS: Self = Self {
         loss_per_mille: 0,
         delay_us: (200, 20_000),
     };
     /// A fifth is lost.
-    pub const FOUL: Self = Self {
+    pub const LOSSY: Self = Self {
         loss_per_mille: 200,
         delay_us: (200, 20_000),
     };
@@ -48,7 +48,7 @@ impl Weather {
 
 /// A change of what one node believes of another.
 #[derive(Clone, Copy, Debug)]
-pub struct Turn {
+pub struct BeliefChange {
     /// When, in microseconds.
     pub at_us: u64,
     /// Who believes it.
@@ -107,11 +107,11 @@ impl Ord for Queued {
 
 #[derive(Debug)]
 pub struct GossipSim {
-    pub weather: Weather,
+    pub links: LinkQuality,
     /// The true time, in microseconds.
     pub now_us: u64,
     /// Everything that changed in what the nodes believe.
-    pub turns: Vec<Turn>,
+    pub belief_changes: Vec<BeliefChange>,
     /// Messages sent.
     pub messages: u64,
     hosts: Vec<Host>,
@@ -130,7 +130,7 @@ pub struct GossipSim {
 impl GossipSim {
     /// So many nodes, all connected, that have just started.
     #[must_use]
-    pub fn new(nodes: usize, weather: Weather, seed: u64) -> Self {
+    pub fn new(nodes: usize, links: LinkQuality, seed: u64) -> Self {
         let host = || Host {
             gossip: None,
             boot: 0,
@@ -138,9 +138,9 @@ impl GossipSim {
             waiting: Vec::new(),
         };
         let mut sim = Self {
-            weather,
+            links,
             now_us: 0,
-            turns: Vec::new(),
+            belief_changes: Vec::new(),
             messages: 0,
             hosts: (0..nodes).map(|_| host()).collect(),
             cuts: BTreeSet::new(),
@@ -226,7 +226,7 @@ impl GossipSim {
     }
 
     /// Runs the simulation for so long.
-    pub fn go_on_for(&mut self, us: u64) {
+    pub fn run_for(&mut self, us: u64) {
         let until_us = self.now_us + us;
         while self.queue.peek().is_some_and(|next| next.0.at_us <= until_us) {
             let Some(Reverse(Queued { at_us, event, .. })) = self.queue.pop() else {
@@ -298,7 +298,7 @@ impl GossipSim {
                         self.send(index, self.index_of[&node], &message);
                     }
                 }
-                Output::Liveness { node, from, to, reason } => self.turns.push(Turn {
+                Output::Liveness { node, from, to, reason } => self.belief_changes.push(BeliefChange {
                     at_us: self.now_us,
                     at: index,
                     of: self.index_of[&node],
@@ -318,10 +318,10 @@ impl GossipSim {
             self.measured_messages += 1;
             self.measured_bytes += frame_bytes(message);
         }
-        if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.weather.loss_per_mille) {
+        if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.links.loss_per_mille) {
             return;
         }
-        let (least, most) = self.weather.delay_us;
+        let (least, most) = self.links.delay_us;
         let at_us = self.now_us + self.rng.between(least, most);
         self.schedule(at_us, Event::Deliver(from, to, Box::new(message.clone())));
     }

@@ -4,7 +4,7 @@
 use torc_core::gossip::liveness::Liveness;
 
 use crate::checkers::Violation;
-use crate::gossip::{GossipSim, Weather};
+use crate::gossip::{GossipSim, LinkQuality};
 use crate::rng::Rng;
 
 const SECOND_US: u64 = 1_000_000;
@@ -29,11 +29,11 @@ fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
     for other in (0..sim.len()).filter(|&other| other != deaf) {
         sim.cut(other, deaf);
     }
-    sim.go_on_for(10 * SECOND_US);
-    if let Some(turn) = sim.turns.iter().find(|turn| turn.to == Liveness::Dead) {
+    sim.run_for(10 * SECOND_US);
+    if let Some(change) = sim.belief_changes.iter().find(|change| change.to == Liveness::Dead) {
         return Violation::new(
             "liveness sources",
-            format!("seed {seed}: node {deaf} is deaf, and {turn:?}"),
+            format!("seed {seed}: node {deaf} is deaf, and {change:?}"),
         );
     }
     Ok(())
@@ -45,12 +45,12 @@ fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> 
     let paused = rng.index(sim.len());
     let pause_us = rng.between(2, 60) * SECOND_US;
     sim.pause(paused, pause_us);
-    sim.go_on_for(pause_us + HEALED_US);
-    let blames = |turn: &&crate::gossip::Turn| turn.at == paused && turn.to != Liveness::Alive;
-    if let Some(turn) = sim.turns.iter().find(blames) {
+    sim.run_for(pause_us + HEALED_US);
+    let blames = |change: &&crate::gossip::BeliefChange| change.at == paused && change.to != Liveness::Alive;
+    if let Some(change) = sim.belief_changes.iter().find(blames) {
         return Violation::new(
             "liveness pause",
-            format!("seed {seed}: node {paused} stood still, and {turn:?}"),
+            format!("seed {seed}: node {paused} stood still, and {change:?}"),
         );
     }
     all_alive(&sim, "liveness pause", seed)
@@ -64,22 +64,22 @@ fn halves_grow_together(seed: u64) -> Result<(), Violation> {
     let ways = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
     let ways: Vec<(usize, usize)> = ways.filter(|&(a, b)| (a < cut_at) != (b < cut_at)).collect();
     ways.iter().for_each(|&(a, b)| sim.cut(a, b));
-    sim.go_on_for(40 * SECOND_US);
+    sim.run_for(40 * SECOND_US);
     ways.iter().for_each(|&(a, b)| sim.repair(a, b));
-    sim.go_on_for(HEALED_US);
+    sim.run_for(HEALED_US);
     all_alive(&sim, "liveness heals", seed)
 }
 
 fn settled(seed: u64) -> (GossipSim, Rng) {
     let mut rng = Rng::new(seed, 9);
     let nodes = rng.between(5, 12) as usize;
-    let weather = Weather {
+    let links = LinkQuality {
         loss_per_mille: rng.below(100),
-        ..Weather::FAIR
+        ..LinkQuality::LOSSLESS
     };
-    let mut sim = GossipSim::new(nodes, weather, seed);
-    sim.go_on_for(SETTLE_US);
-    sim.turns.clear();
+    let mut sim = GossipSim::new(nodes, links, seed);
+    sim.run_for(SETTLE_US);
+    sim.belief_changes.clear();
     (sim, rng)
 }
 

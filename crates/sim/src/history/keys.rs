@@ -13,7 +13,7 @@ use crate::history::lookup::Lookup;
 use crate::history::puts::PutId;
 
 #[derive(Debug)]
-pub(crate) struct Key {
+pub(crate) struct KeyHistory {
     pub bucket: Arc<Bucket>,
     /// The replication factor, for telling whether quorums overlap (`Setup::copies`).
     pub n: u8,
@@ -69,7 +69,7 @@ pub(crate) struct HandedOver {
     pub record: Arc<Record>,
 }
 
-impl Key {
+impl KeyHistory {
     /// Some context of it was pruned.
     #[must_use]
     pub(crate) fn is_pruned(&self) -> bool {

@@ -6,7 +6,7 @@ use torc_core::base::time::Hlc;
 use torc_core::model::causality::Dot;
 
 use crate::history::History;
-use crate::history::puts::{Fate, PutId};
+use crate::history::puts::{PutId, WriteFate};
 
 #[derive(Debug, Default)]
 pub(crate) struct Lookup {
@@ -35,7 +35,7 @@ impl History {
     /// Files what is known of a put, if it is acknowledged. That fate is final.
     pub(crate) fn file(&mut self, id: PutId) {
         let put = &self.puts[id];
-        if put.fate != Fate::Acknowledged {
+        if put.fate != WriteFate::Acknowledged {
             return;
         }
         let lookup = &mut self.keys[put.key].lookup;

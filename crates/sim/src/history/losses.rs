@@ -5,15 +5,15 @@ use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 
 use crate::history::History;
-use crate::history::keys::Key;
-use crate::history::puts::{Fate, KeyId, PutId};
+use crate::history::keys::KeyHistory;
+use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::world::World;
 use crate::world::image::Records;
-use crate::world::observations::Loss;
+use crate::world::observations::LossKind;
 
 impl History {
     /// A host lost some of what it was believed to hold.
-    pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
+    pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: LossKind, world: &World) {
         for (name, record) in before {
             let after = world.believed(host, name);
             if after == Some(record) || !world.takes_writes(host, name) {
@@ -25,13 +25,13 @@ impl History {
             let Some(key_id) = self.key_of(name) else { continue };
             let is_on_disk = self.keys[key_id].bucket.storage == StorageClass::Disk;
             let is_silent = match loss {
-                Loss::Known => false,
-                Loss::Lied => self.keys[key_id].is_synced(),
-                Loss::Replaced => is_on_disk,
+                LossKind::Known => false,
+                LossKind::Lied => self.keys[key_id].is_synced(),
+                LossKind::Replaced => is_on_disk,
             };
             self.on_lost_record(key_id, host, record, is_silent, world);
         }
-        if loss != Loss::Known {
+        if loss != LossKind::Known {
             self.on_mark_lost(host, world);
             self.on_rolled_back(host, world);
         }
@@ -39,9 +39,9 @@ impl History {
 
     fn on_lost_record(&mut self, key_id: KeyId, host: usize, before: &Record, is_silent: bool, world: &World) {
         self.keys[key_id].lost_at_us = Some(world.now_us);
-        self.look_for_covers(key_id, world);
+        self.update_lost_covers(key_id, world);
         for id in self.keys[key_id].puts.clone() {
-            if self.puts[id].fate != Fate::Acknowledged || !self.holds(id, Some(before)) {
+            if self.puts[id].fate != WriteFate::Acknowledged || !self.holds(id, Some(before)) {
                 continue;
             }
             if self.holds(id, world.believed(host, &self.keys[key_id].name).map(AsRef::as_ref)) {
@@ -68,7 +68,7 @@ impl History {
     fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
         self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
         let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
-        let hidden = |key: &&mut Key| place_of(&key.name) == place_of(head);
+        let hidden = |key: &&mut KeyHistory| place_of(&key.name) == place_of(head);
         for key in self.keys.iter_mut().filter(hidden) {
             key.lost_at_us = Some(world.now_us);
         }
@@ -116,9 +116,9 @@ impl History {
     }
 
     fn void_what_is_gone(&mut self, key: KeyId, world: &World) {
-        self.look_for_covers(key, world);
+        self.update_lost_covers(key, world);
         for id in self.keys[key].puts.clone() {
-            if self.puts[id].fate == Fate::Acknowledged {
+            if self.puts[id].fate == WriteFate::Acknowledged {
                 self.void_if_gone(id, world);
             }
         }

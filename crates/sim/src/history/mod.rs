@@ -22,9 +22,9 @@ use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
 use crate::history::contexts::{covers, own_dots, short};
-use crate::history::keys::Key;
+use crate::history::keys::KeyHistory;
 use crate::history::lookup::Lookup;
-use crate::history::puts::{Fate, Flush, KeyId, LwwRank, PutId, PutTrace};
+use crate::history::puts::{Flush, KeyId, LwwRank, PutHistory, PutId, WriteFate};
 use crate::history::reads::payload_of;
 use crate::history::stamps::Stamp;
 use crate::world::World;
@@ -33,9 +33,9 @@ use crate::world::disk::Changed;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    pub keys: Vec<Key>,
+    pub keys: Vec<KeyHistory>,
     /// All puts and deletes.
-    pub puts: Vec<PutTrace>,
+    pub puts: Vec<PutHistory>,
     /// All clears.
     pub flushes: Vec<Flush>,
     /// Stamps of tombstones of which nobody knows yet whose they are.
@@ -67,7 +67,7 @@ impl History {
         let name = RecordKey::new(bucket.id, hash, key.as_bytes(), sort.as_bytes());
         let n = world.setup.copies(bucket);
         self.by_name.insert(name.clone(), self.keys.len());
-        self.keys.push(Key {
+        self.keys.push(KeyHistory {
             bucket: Arc::clone(bucket),
             n,
             w: answers_of(bucket.w, n),
@@ -100,7 +100,7 @@ impl History {
     }
 
     /// A put is about to be sent.
-    pub(crate) fn begin(&mut self, put: PutTrace) -> PutId {
+    pub(crate) fn begin(&mut self, put: PutHistory) -> PutId {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
         key.puts.push(id);
@@ -116,14 +116,14 @@ impl History {
     }
 
     /// An attempt of a put is over.
-    pub(crate) fn end(&mut self, id: PutId, fate: Fate, answer: Option<ClientContext>, world: &World) {
+    pub(crate) fn end(&mut self, id: PutId, fate: WriteFate, answer: Option<ClientContext>, world: &World) {
         let put = &mut self.puts[id];
         put.ended_us = world.now_us;
-        put.may_be_applied |= fate == Fate::Unknown;
+        put.may_be_applied |= fate == WriteFate::Unknown;
         put.fate = match (put.fate, fate) {
-            (Fate::Acknowledged, _) | (_, Fate::Acknowledged) => Fate::Acknowledged,
-            (_, Fate::NotApplied) if !put.may_be_applied => Fate::NotApplied,
-            _ => Fate::Unknown,
+            (WriteFate::Acknowledged, _) | (_, WriteFate::Acknowledged) => WriteFate::Acknowledged,
+            (_, WriteFate::NotApplied) if !put.may_be_applied => WriteFate::NotApplied,
+            _ => WriteFate::Unknown,
         };
         let Some(answer) = answer else { return };
         // No replica may have it yet: fallbacks may have taken it for them.

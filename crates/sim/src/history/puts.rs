@@ -16,7 +16,7 @@ pub(crate) type KeyId = usize;
 
 /// How a put ended, as far as its client knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Fate {
+pub(crate) enum WriteFate {
     /// Not yet.
     Pending,
     /// Its quorum has it.
@@ -29,7 +29,7 @@ pub(crate) enum Fate {
 
 /// One put or delete.
 #[derive(Debug)]
-pub(crate) struct PutTrace {
+pub(crate) struct PutHistory {
     pub key: KeyId,
     /// Writes a tombstone.
     pub is_delete: bool,
@@ -58,7 +58,7 @@ pub(crate) struct PutTrace {
     pub started_us: u64,
     /// When its client knew how it had ended.
     pub ended_us: u64,
-    pub fate: Fate,
+    pub fate: WriteFate,
     /// How often it was sent.
     pub attempts: u32,
     /// An attempt's outcome is unknown.
@@ -81,7 +81,7 @@ pub(crate) struct PutTrace {
     pub seen_by: Vec<PutId>,
 }
 
-impl PutTrace {
+impl PutHistory {
     /// A put that is about to be sent for the first time.
     #[must_use]
     pub(crate) fn new(key: KeyId, now_us: u64) -> Self {
@@ -100,7 +100,7 @@ impl PutTrace {
             strict: false,
             started_us: now_us,
             ended_us: now_us,
-            fate: Fate::Pending,
+            fate: WriteFate::Pending,
             attempts: 1,
             may_be_applied: false,
             answers: Vec::new(),
@@ -123,7 +123,7 @@ impl PutTrace {
     /// May be anywhere.
     #[must_use]
     pub(crate) fn may_exist(&self) -> bool {
-        self.fate != Fate::NotApplied || self.may_be_applied
+        self.fate != WriteFate::NotApplied || self.may_be_applied
     }
 
     /// It may have expired by `now_us`, on the fastest sound clock.
@@ -142,7 +142,7 @@ pub(crate) struct Flush {
     pub started_us: u64,
     /// When its client knew how it had ended.
     pub ended_us: u64,
-    pub fate: Fate,
+    pub fate: WriteFate,
     /// Replicas that it asks for what they hold.
     pub r: u8,
     /// Replicas that hold it.

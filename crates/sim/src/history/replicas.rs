@@ -3,12 +3,12 @@
 use torc_core::model::quorum::QuorumSize;
 
 use crate::history::History;
-use crate::history::keys::{Growth, Key};
+use crate::history::keys::{Growth, KeyHistory};
 use crate::history::puts::KeyId;
 use crate::world::World;
 use crate::world::data_centres::{self, answers_of};
 
-impl Key {
+impl KeyHistory {
     /// How many of its n replicas a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
     #[must_use]
     pub(crate) fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {

@@ -7,7 +7,7 @@ use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 
 use crate::history::History;
 use crate::history::contexts::covers;
-use crate::history::puts::{Fate, KeyId, PutId, PutTrace};
+use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
 use crate::world::World;
 
 /// What a new version replaced when it was stamped.
@@ -64,10 +64,10 @@ impl History {
     /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first
     /// had replaced? Only its own record says so, and what merged that: the context that its client goes on with names
     /// the put alone.
-    pub(crate) fn look_for_covers(&mut self, key: KeyId, world: &World) {
+    pub(crate) fn update_lost_covers(&mut self, key: KeyId, world: &World) {
         for id in self.keys[key].puts.clone() {
             let put = &self.puts[id];
-            let is_gone = put.reads_first && put.fate == Fate::Acknowledged && !self.is_cover_held(id, world);
+            let is_gone = put.reads_first && put.fate == WriteFate::Acknowledged && !self.is_cover_held(id, world);
             self.puts[id].is_cover_void |= is_gone;
             let put = &self.puts[id];
             let has_lost_name = put.request.is_some() && put.dots.iter().any(|dot| !self.is_marked(key, *dot, world));
@@ -130,7 +130,7 @@ impl History {
 }
 
 /// True for a delete that read first and may have stamped a tombstone that nobody knows to be its own.
-fn is_unclaimed(put: &PutTrace) -> bool {
-    let is_known = put.fate == Fate::Acknowledged && put.attempts == 1;
+fn is_unclaimed(put: &PutHistory) -> bool {
+    let is_known = put.fate == WriteFate::Acknowledged && put.attempts == 1;
     put.reads_first && put.is_delete && put.may_exist() && !is_known
 }

@@ -85,8 +85,8 @@ pub(crate) fn length(records: &BTreeMap<Name, Bytes>) -> usize {
 
 /// The writes that have run: the number of each call, and its response.
 pub(crate) fn entries(records: &BTreeMap<Name, Bytes>) -> Vec<(usize, Response)> {
-    let entry = |place| {
-        let (replies, number) = split(&records[&entry_name(place)]);
+    let entry = |position| {
+        let (replies, number) = split(&records[&entry_name(position)]);
         (number as usize, Response::of(&replies))
     };
     (1..=length(records) as u64).map(entry).collect()
@@ -101,6 +101,6 @@ fn length_name() -> Name {
     lasting(b'J', &[])
 }
 
-fn entry_name(place: u64) -> Name {
-    lasting(b'J', &place.to_be_bytes())
+fn entry_name(position: u64) -> Name {
+    lasting(b'J', &position.to_be_bytes())
 }

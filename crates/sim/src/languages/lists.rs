@@ -247,9 +247,9 @@ async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u6
         tx.flush()?;
     }
     // Ids take revisions, so only now is the job's last one known.
-    for (place, list) in appended {
+    for (position, list) in appended {
         tx.revision();
-        answers[place].extend([number, tx.last_revision()]);
+        answers[position].extend([number, tx.last_revision()]);
         list.append(tx, number).await?;
     }
     Ok(answers)
@@ -293,11 +293,11 @@ impl List {
         head.id = self.id;
         if let Some(id) = self.id {
             let is_new = self.head.as_ref().and_then(|old| old.id) != Some(id);
-            for (place, entry) in (0_u32..)
+            for (position, entry) in (0_u32..)
                 .zip(self.entries.chunks(2))
                 .skip(if is_new { 0 } else { length })
             {
-                tx.put(tx.name(id, &[&place.to_be_bytes()]), encoded(entry));
+                tx.put(tx.name(id, &[&position.to_be_bytes()]), encoded(entry));
             }
         } else {
             head.body = [head.body, encoded(&self.entries)].concat().into();

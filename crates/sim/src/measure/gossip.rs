@@ -3,7 +3,7 @@
 
 use torc_core::gossip::liveness::Liveness;
 
-use crate::gossip::{GossipSim, Weather};
+use crate::gossip::{GossipSim, LinkQuality};
 
 const SECOND_US: u64 = 1_000_000;
 /// The warm-up before a measurement: the failure detector knows the intervals by then.
@@ -27,21 +27,21 @@ pub struct DeathNews {
 /// # Panics
 /// If they do not within ten minutes.
 #[must_use]
-pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
-    let mut sim = GossipSim::new(nodes, weather, seed);
-    sim.go_on_for(SETTLE_US + seed % SECOND_US);
-    sim.turns.clear();
+pub fn death(nodes: usize, links: LinkQuality, seed: u64) -> DeathNews {
+    let mut sim = GossipSim::new(nodes, links, seed);
+    sim.run_for(SETTLE_US + seed % SECOND_US);
+    sim.belief_changes.clear();
     let victim = seed as usize % nodes;
     let died_us = sim.now_us;
     sim.kill(victim);
     let all_know = |sim: &GossipSim| (0..nodes).all(|at| at == victim || sim.belief(at, victim) == Liveness::Dead);
     for _ in 0..6_000 {
-        sim.go_on_for(SECOND_US / 10);
+        sim.run_for(SECOND_US / 10);
         if all_know(&sim) {
             let times = |to: Liveness| -> Vec<u64> {
-                let turns = sim.turns.iter();
-                let fitting = turns.filter(|turn| turn.of == victim && turn.to == to);
-                fitting.map(|turn| turn.at_us).collect()
+                let belief_changes = sim.belief_changes.iter();
+                let fitting = belief_changes.filter(|change| change.of == victim && change.to == to);
+                fitting.map(|change| change.at_us).collect()
             };
             let told = times(Liveness::Dead);
             let suspected_us = times(Liveness::Suspect).into_iter().min().unwrap_or(died_us);
@@ -60,7 +60,7 @@ pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
 
 /// How a cluster without any death fared.
 #[derive(Clone, Copy, Debug)]
-pub struct Peace {
+pub struct SteadyState {
     pub nodes: usize,
     /// How long it was watched, in seconds.
     pub seconds: u64,
@@ -76,19 +76,19 @@ pub struct Peace {
 
 /// Watches a cluster in which nobody dies.
 #[must_use]
-pub fn peace(nodes: usize, weather: Weather, seconds: u64, seed: u64) -> Peace {
-    let mut sim = GossipSim::new(nodes, weather, seed);
-    sim.go_on_for(SETTLE_US);
+pub fn steady_state(nodes: usize, links: LinkQuality, seconds: u64, seed: u64) -> SteadyState {
+    let mut sim = GossipSim::new(nodes, links, seed);
+    sim.run_for(SETTLE_US);
     let mut false_deaths = count(&sim, Liveness::Dead);
     let mut suspicions = 0;
-    sim.turns.clear();
+    sim.belief_changes.clear();
     let messages = sim.messages;
-    sim.go_on_for(seconds * SECOND_US);
+    sim.run_for(seconds * SECOND_US);
     false_deaths += count(&sim, Liveness::Dead);
     suspicions += count(&sim, Liveness::Suspect);
     let node_seconds = (nodes as u64 * seconds) as f64;
     let messages_a_second = (sim.messages - messages) as f64 / node_seconds;
-    Peace {
+    SteadyState {
         nodes,
         seconds,
         false_deaths,
@@ -99,5 +99,8 @@ pub fn peace(nodes: usize, weather: Weather, seconds: u64, seed: u64) -> Peace {
 }
 
 fn count(sim: &GossipSim, to: Liveness) -> usize {
-    sim.turns.iter().filter(|turn| turn.to == to && turn.from != to).count()
+    sim.belief_changes
+        .iter()
+        .filter(|change| change.to == to && change.from != to)
+        .count()
 }

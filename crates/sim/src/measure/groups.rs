@@ -11,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use torc_redis::{Job, RedisJob};
 use torc_txn::slots::slot_of;
 
-use crate::fault_free::Calm;
+use crate::fault_free::FaultFreeCluster;
 use crate::rng::Rng;
 
 /// Longer than leaders take to reach their preferred nodes.
@@ -43,15 +43,15 @@ pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64)
         features: features::ALL,
         ..Member::named(&format!("n{number}"))
     };
-    let mut calm = Calm::of_members((1..=nodes).map(member).collect(), 1_024, 1, nodes);
-    calm.serve_clients();
-    let bucket = split(&mut calm, groups);
-    let (before, mut rng) = (calm.steps_by_node.clone(), Rng::new(0, 9));
+    let mut cluster = FaultFreeCluster::of_members((1..=nodes).map(member).collect(), 1_024, 1, nodes);
+    cluster.serve_clients();
+    let bucket = split(&mut cluster, groups);
+    let (before, mut rng) = (cluster.steps_by_node.clone(), Rng::new(0, 9));
     for number in 0..writes {
         let key = rng.below(1 << 20).to_string();
         let mut node = rng.index(nodes);
         if client == Client::Cluster {
-            node = owner(&calm, node, slot_of(key.as_bytes()));
+            node = owner(&cluster, node, slot_of(key.as_bytes()));
         }
         let call = Call {
             bucket,
@@ -59,64 +59,65 @@ pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64)
             wait_ms: 0,
             options: Options::default(),
         };
-        calm.ask(node, RequestId(number), Command::Call(call));
-        while calm.replies.is_empty() {
-            calm.now.time.0 += 1;
-            calm.turn();
+        cluster.ask(node, RequestId(number), Command::Call(call));
+        while cluster.replies.is_empty() {
+            cluster.now.time.0 += 1;
+            cluster.turn();
         }
-        let outcome = calm.replies.pop_front().map(|reply| reply.2);
+        let outcome = cluster.replies.pop_front().map(|reply| reply.2);
         assert!(matches!(outcome, Some(Outcome::Replies(..))), "{outcome:?}");
     }
-    let steps = (calm.steps_by_node.iter().zip(before)).map(|(now, before)| (now - before) as f64 / writes as f64);
+    let steps = (cluster.steps_by_node.iter().zip(before)).map(|(now, before)| (now - before) as f64 / writes as f64);
     WriteSteps {
         at_busiest_node: steps.clone().fold(0.0, f64::max),
         at_all_nodes: steps.sum(),
     }
 }
 
-fn owner(calm: &Calm, asked: usize, slot: u16) -> usize {
-    let mut owners = calm.topologies[asked].owners.iter();
+fn owner(cluster: &FaultFreeCluster, asked: usize, slot: u16) -> usize {
+    let mut owners = cluster.topologies[asked].owners.iter();
     let (_, owner) = owners
         .find(|(slots, _)| slots.contains(slot))
         .expect("all slots have an owner");
-    calm.nodes
+    cluster
+        .nodes
         .iter()
         .position(|node| node.id() == *owner)
         .expect("it is a member")
 }
 
 /// Creates the bucket of database 0, and waits for its groups.
-fn split(calm: &mut Calm, groups: u16) -> BucketId {
+fn split(cluster: &mut FaultFreeCluster, groups: u16) -> BucketId {
     let bucket = Bucket {
         groups,
         pipeline_order: PipelineOrder::Key,
         ..Bucket::consistent(BucketId(0), "split")
     };
-    pass(calm, 3_000);
-    let creation = calm.nodes[0].ring().cluster().to_create(bucket, Wanted::Copies(3));
-    calm.step(0, Input::Propose(creation.into()));
+    pass(cluster, 3_000);
+    let creation = cluster.nodes[0].ring().cluster().to_create(bucket, Wanted::Copies(3));
+    cluster.step(0, Input::Propose(creation.into()));
     loop {
-        pass(calm, 250);
-        let cluster = calm.nodes[0].ring().cluster();
-        let id = cluster.bucket_named("split").expect("it was created").id;
-        if cluster.groups_of(id).filter(|(_, group)| group.is_serving).count() == usize::from(groups) {
-            let (expected, databases) = (cluster.epoch(), [(0, "split".into())].into());
-            calm.step(
+        pass(cluster, 250);
+        let known = cluster.nodes[0].ring().cluster();
+        let id = known.bucket_named("split").expect("it was created").id;
+        if known.groups_of(id).filter(|(_, group)| group.is_serving).count() == usize::from(groups) {
+            let (expected, databases) = (known.epoch(), [(0, "split".into())].into());
+            cluster.step(
                 0,
                 Input::Propose(cluster::Command::SetDatabases { expected, databases }.into()),
             );
-            pass(calm, BALANCED_AFTER_MS);
+            pass(cluster, BALANCED_AFTER_MS);
             return id;
         }
     }
 }
 
-fn pass(calm: &mut Calm, ms: u64) {
+fn pass(cluster: &mut FaultFreeCluster, ms: u64) {
     for _ in 0..ms / 10 {
-        (calm.now.time, calm.now.wall.0) = (calm.now.time.plus_ms(10), calm.now.wall.0 + 10);
-        calm.turn();
-        while !calm.is_quiet() {
-            calm.turn();
+        (cluster.now.time, cluster.now.wall.0) = (cluster.now.time.plus_ms(10), cluster.now.wall.0 + 10);
+        cluster.turn();
+        while !cluster.is_quiet() {
+            cluster.turn();
         }
     }
 }

@@ -29,26 +29,26 @@ impl ChangeRequest {
 }
 
 /// Nodes over two data centres of ten racks each, and a bucket of three replicas.
-pub struct World {
+pub struct PlannedCluster {
     cluster: Cluster,
     nodes: u32,
 }
 
-impl World {
+impl PlannedCluster {
     /// Founds a cluster of this size.
     ///
     /// # Panics
     /// If the cluster refuses it.
     #[must_use]
     pub fn new(nodes: u32, partitions: u16) -> Self {
-        let mut world = Self {
+        let mut planned = Self {
             cluster: Cluster::new(partitions),
             nodes: 0,
         };
-        world.join(nodes);
+        planned.join(nodes);
         let bucket = Bucket::available(BucketId(0), "carts", Conflict::Siblings);
-        world.say(world.cluster.to_create(bucket, Wanted::Copies(3)));
-        world
+        planned.say(planned.cluster.to_create(bucket, Wanted::Copies(3)));
+        planned
     }
 
     fn say(&mut self, command: Command) {
@@ -79,16 +79,16 @@ impl World {
     /// If the cluster refuses it.
     #[must_use]
     pub fn with(&self, change_request: ChangeRequest) -> Self {
-        let mut world = Self {
+        let mut planned = Self {
             cluster: self.cluster.clone(),
             nodes: self.nodes,
         };
         match change_request {
-            ChangeRequest::OneJoins => world.join(1),
-            ChangeRequest::OneIsLost => world.say(Command::Remove(NodeId(1))),
-            ChangeRequest::AsManyJoin => world.join(self.nodes),
+            ChangeRequest::OneJoins => planned.join(1),
+            ChangeRequest::OneIsLost => planned.say(Command::Remove(NodeId(1))),
+            ChangeRequest::AsManyJoin => planned.join(self.nodes),
         }
-        world
+        planned
     }
 
     /// How many replicas a plan moves.

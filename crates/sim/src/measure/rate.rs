@@ -6,7 +6,7 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::Outcome;
 
-use crate::fault_free::{Calm, NODES};
+use crate::fault_free::{FaultFreeCluster, NODES};
 use crate::rng::Rng;
 
 /// The bucket of Redis clients.
@@ -31,28 +31,28 @@ pub struct Rate {
 /// Lets the cluster take at least this many steps.
 #[must_use]
 pub fn measure(steps: u64, seed: u64) -> Rate {
-    let mut calm = Calm::new(PARTITIONS, seed);
+    let mut cluster = FaultFreeCluster::new(PARTITIONS, seed);
     let mut rng = Rng::new(seed, 9);
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in 0..NODES {
         for _ in 0..CLIENTS {
-            ask(&mut calm, node, KEYS, &value, &mut rng);
+            ask(&mut cluster, node, KEYS, &value, &mut rng);
         }
     }
-    let start = calm.steps;
+    let start = cluster.steps;
     let mut requests = 0;
-    while calm.steps - start < steps {
-        calm.now.time.0 += 100;
-        calm.now.wall.0 += u64::from(calm.now.time.0.is_multiple_of(1_000));
-        calm.turn();
-        calm.notices.clear();
-        while let Some((node, ..)) = calm.replies.pop_front() {
+    while cluster.steps - start < steps {
+        cluster.now.time.0 += 100;
+        cluster.now.wall.0 += u64::from(cluster.now.time.0.is_multiple_of(1_000));
+        cluster.turn();
+        cluster.notices.clear();
+        while let Some((node, ..)) = cluster.replies.pop_front() {
             requests += 1;
-            ask(&mut calm, node, KEYS, &value, &mut rng);
+            ask(&mut cluster, node, KEYS, &value, &mut rng);
         }
     }
     Rate {
-        steps: calm.steps - start,
+        steps: cluster.steps - start,
         requests,
     }
 }
@@ -62,24 +62,24 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
 ///
 /// # Panics
 /// If one fails.
-pub fn one_by_one(calm: &mut Calm, requests: u64, keys: u64) -> u64 {
-    let (start, mut rng) = (calm.steps, Rng::new(0, 9));
+pub fn one_by_one(cluster: &mut FaultFreeCluster, requests: u64, keys: u64) -> u64 {
+    let (start, mut rng) = (cluster.steps, Rng::new(0, 9));
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in (0..NODES).cycle().take(requests as usize) {
-        calm.now.time.0 += 1;
-        ask(calm, node, keys, &value, &mut rng);
-        calm.drain();
-        let outcome = calm.replies.pop_front().map(|reply| reply.2);
+        cluster.now.time.0 += 1;
+        ask(cluster, node, keys, &value, &mut rng);
+        cluster.drain();
+        let outcome = cluster.replies.pop_front().map(|reply| reply.2);
         assert!(
             matches!(outcome, Some(Outcome::Found(_) | Outcome::Written(_))),
             "{outcome:?}"
         );
     }
-    calm.steps - start
+    cluster.steps - start
 }
 
 /// The next request of a client: half reads, half writes, as plain Redis clients send them.
-fn ask(calm: &mut Calm, node: usize, keys: u64, value: &Bytes, rng: &mut Rng) {
+fn ask(cluster: &mut FaultFreeCluster, node: usize, keys: u64, value: &Bytes, rng: &mut Rng) {
     let key = format!("key:{:0width$}", rng.below(keys), width = KEY_BYTES - 4);
     let target = Target {
         bucket: BUCKET,
@@ -98,5 +98,5 @@ fn ask(calm: &mut Calm, node: usize, keys: u64, value: &Bytes, rng: &mut Rng) {
             options,
         })
     };
-    calm.ask(node, RequestId(node as u64), command);
+    cluster.ask(node, RequestId(node as u64), command);
 }

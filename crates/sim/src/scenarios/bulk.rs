@@ -7,7 +7,7 @@ use torc_core::model::command::{Command, Import, Options, Target};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, Quorum};
 
-use crate::scenarios::fixture::{A, B, Set};
+use crate::scenarios::fixture::{A, B, Fixture};
 use crate::world::bandwidth::Bandwidth;
 use crate::world::disk::SyncMode;
 
@@ -23,7 +23,7 @@ const THINK_MS: u64 = 10;
 
 /// An import, and a client that writes one key after the other.
 struct Stage {
-    set: Set,
+    fixture: Fixture,
     importer: usize,
     record: Record,
     timeout_ms: Option<u32>,
@@ -62,7 +62,7 @@ pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
 /// The links carry 10 MB a second, so the client's put waits 2 ms for each request before it.
 pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
     let mut stage = Stage::new(seed, A);
-    stage.set.world.network.bandwidth = Some(Bandwidth::new(10_000));
+    stage.fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
     let Second { imports, puts_ms } = stage.pass_seconds(1, Some(A));
     let median_ms = puts_ms[puts_ms.len() / 2];
     assert!(median_ms <= 10, "the median put took {median_ms} ms");
@@ -72,7 +72,7 @@ pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
 /// The links carry 1 MB a second, so the put would wait a third of a second behind all requests under way.
 pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
     let mut stage = Stage::new(seed, A);
-    stage.set.world.network.bandwidth = Some(Bandwidth::new(1_000));
+    stage.fixture.world.network.bandwidth = Some(Bandwidth::new(1_000));
     let Second { imports, puts_ms } = stage.pass_seconds(2, Some(A));
     let median_ms = puts_ms[puts_ms.len() / 2];
     assert!(median_ms <= 160, "the median put took {median_ms} ms");
@@ -82,20 +82,20 @@ pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
 /// A window's worth for each round trip would be far less than the floor.
 pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
     let mut stage = Stage::new(seed, OUTSIDER);
-    stage.set.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
+    stage.fixture.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
     let imports = stage.pass_seconds(2, Some(A)).imports;
     assert!(imports > FLOOR_REQUESTS / 2, "{imports} requests a second");
 }
 
 impl Stage {
     fn new(seed: u64, importer: usize) -> Self {
-        let set = Set::upgraded(seed, &[A, B]);
+        let fixture = Fixture::upgraded(seed, &[A, B]);
         let value = "v".repeat(VALUE_BYTES).leak();
-        let Command::Import(mut import) = set.to_import(value, All) else {
+        let Command::Import(mut import) = fixture.to_import(value, All) else {
             unreachable!("an import was asked for")
         };
         Self {
-            set,
+            fixture,
             importer,
             record: import.records.remove(0).1,
             timeout_ms: None,
@@ -113,17 +113,17 @@ impl Stage {
                 second = Second::default();
             }
             if let Some(host) = client.filter(|_| put.is_none() && ms >= put_at_ms) {
-                let command = self.set.to_put(self.set.world.now_us as usize, 1, Quorum);
-                (put, put_at_ms) = (self.set.world.request(host, command), ms);
+                let command = self.fixture.to_put(self.fixture.world.now_us as usize, 1, Quorum);
+                (put, put_at_ms) = (self.fixture.world.request(host, command), ms);
             }
             while self.under_way.len() < UNDER_WAY {
                 self.begin_import();
             }
-            if let Some(node) = self.set.world.hosts[B].node.as_mut().filter(|_| self.is_jammed) {
+            if let Some(node) = self.fixture.world.hosts[B].node.as_mut().filter(|_| self.is_jammed) {
                 node.note_delay(20_000);
             }
-            self.set.pass_ms(1);
-            let mut is_written = |request: &mut RequestId| match self.set.outcomes.remove(request) {
+            self.fixture.pass_ms(1);
+            let mut is_written = |request: &mut RequestId| match self.fixture.outcomes.remove(request) {
                 None => false,
                 Some(Outcome::Written(_)) => true,
                 Some(other) => panic!("a request gave {other:?}"),
@@ -142,7 +142,7 @@ impl Stage {
         self.begun += 1;
         let record = |number| {
             let target = Target {
-                bucket: self.set.bucket,
+                bucket: self.fixture.bucket,
                 key: format!("{}.{number}", self.begun).into(),
                 sort: Default::default(),
             };
@@ -157,7 +157,7 @@ impl Stage {
                 ..Options::default()
             },
         };
-        let request = self.set.world.request(self.importer, Command::Import(import));
+        let request = self.fixture.world.request(self.importer, Command::Import(import));
         self.under_way.push(request.expect("the host runs"));
     }
 }

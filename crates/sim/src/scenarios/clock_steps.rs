@@ -12,7 +12,7 @@ use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::scenarios::fixture::{BUCKET, Set};
+use crate::scenarios::fixture::{BUCKET, Fixture};
 use crate::world::lifecycle::Death;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -21,7 +21,7 @@ const SETTLED_MS: u64 = 4_000;
 
 /// A cluster, and the timestamp of its last write.
 struct Writes {
-    set: Set,
+    fixture: Fixture,
     nodes: usize,
     count: u32,
     last: Hlc,
@@ -34,7 +34,7 @@ pub(crate) fn all_clocks_step(seed: u64) {
             let mut writes = Writes::begin(seed, nodes);
             for by_ms in [-30_000, -HOUR_MS, 2 * HOUR_MS, -24 * HOUR_MS] {
                 writes.step(by_ms, apart_ms);
-                writes.set.pass_ms(SETTLED_MS);
+                writes.fixture.pass_ms(SETTLED_MS);
                 writes.write_everywhere();
             }
         }
@@ -46,8 +46,8 @@ pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
     let mut writes = Writes::begin(seed, 3);
     writes.step(-HOUR_MS, 0);
     for host in 0..3 {
-        writes.set.kill(host);
-        writes.set.start(host);
+        writes.fixture.kill(host);
+        writes.fixture.start(host);
         writes.write_everywhere();
     }
 }
@@ -57,9 +57,9 @@ pub(crate) fn the_network_parts_after_a_step_back(seed: u64) {
     for by_ms in [-50_000, -HOUR_MS] {
         let mut writes = Writes::begin(seed, 3);
         writes.step(by_ms, 0);
-        writes.set.pass_ms(SETTLED_MS);
+        writes.fixture.pass_ms(SETTLED_MS);
         for (one, other) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
-            writes.set.world.network.cut(one, other);
+            writes.fixture.world.network.cut(one, other);
         }
         (0..10).for_each(|_| writes.write(0, QuorumSize::Count(1)));
         writes.write(1, QuorumSize::Count(1));
@@ -70,10 +70,10 @@ pub(crate) fn the_network_parts_after_a_step_back(seed: u64) {
 pub(crate) fn all_nodes_restart_with_earlier_clocks(seed: u64) {
     for nodes in [3, 1] {
         let mut writes = Writes::begin(seed, nodes);
-        writes.set.pass_ms(1_000);
-        (0..nodes).for_each(|host| writes.set.world.stop(host));
+        writes.fixture.pass_ms(1_000);
+        (0..nodes).for_each(|host| writes.fixture.world.stop(host));
         writes.step(-24 * HOUR_MS, 0);
-        writes.set.pass_ms(10_000);
+        writes.fixture.pass_ms(10_000);
         writes.write_everywhere();
     }
 }
@@ -84,7 +84,7 @@ pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
         for by_ms in [-HOUR_MS, -30_000, -68_000] {
             let mut writes = Writes::begin(seed, nodes);
             // The pause is too short for a node to renew its mark without a commit.
-            writes.set.pass_ms(8_000);
+            writes.fixture.pass_ms(8_000);
             writes.write(0, QuorumSize::Quorum);
             writes.crash_and_step(Death::Machine, by_ms);
             writes.write_everywhere();
@@ -95,9 +95,9 @@ pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
 /// One node of five has stored the last write. The others have only heard of its timestamp.
 pub(crate) fn all_nodes_crash_after_a_write_to_one(seed: u64) {
     let mut writes = Writes::with_replicas(seed, 5, 1);
-    writes.set.pass_ms(120_000);
+    writes.fixture.pass_ms(120_000);
     writes.write(0, QuorumSize::Quorum);
-    writes.set.pass_ms(SETTLED_MS);
+    writes.fixture.pass_ms(SETTLED_MS);
     writes.crash_and_step(Death::Process, -HOUR_MS);
     writes.write_everywhere();
 }
@@ -113,7 +113,7 @@ impl Writes {
             ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
         };
         let mut writes = Self {
-            set: Set::with_bucket(seed, nodes, bucket),
+            fixture: Fixture::with_bucket(seed, nodes, bucket),
             nodes,
             count: 0,
             last: Hlc::ZERO,
@@ -124,32 +124,32 @@ impl Writes {
 
     fn step(&mut self, by_ms: i64, apart_ms: u64) {
         for host in 0..self.nodes {
-            self.set.pass_ms(apart_ms);
-            self.set.world.hosts[host].clock.offset_ms += by_ms;
+            self.fixture.pass_ms(apart_ms);
+            self.fixture.world.hosts[host].clock.offset_ms += by_ms;
         }
     }
 
     fn crash_and_step(&mut self, death: Death, by_ms: i64) {
-        (0..self.nodes).for_each(|host| self.set.world.kill(host, death, 100_000));
+        (0..self.nodes).for_each(|host| self.fixture.world.kill(host, death, 100_000));
         self.step(by_ms, 0);
-        self.set.pass_ms(SETTLED_MS);
+        self.fixture.pass_ms(SETTLED_MS);
     }
 
     fn write_everywhere(&mut self) {
         for host in (0..self.nodes).rev().chain(0..self.nodes) {
-            let node = self.set.world.hosts[host].node.as_ref().expect("it runs");
+            let node = self.fixture.world.hosts[host].node.as_ref().expect("it runs");
             assert_eq!(node.readiness(), Ok(()), "host {host} of {}", self.nodes);
             self.write(host, QuorumSize::Quorum);
         }
     }
 
     fn write(&mut self, host: usize, w: QuorumSize) {
-        let Command::Put(mut put) = self.set.to_write(Some("v"), w) else {
+        let Command::Put(mut put) = self.fixture.to_write(Some("v"), w) else {
             unreachable!("it makes a put")
         };
         self.count += 1;
         put.target.key = self.count.to_string().into();
-        let outcome = self.set.ask(host, Command::Put(put), &[]);
+        let outcome = self.fixture.ask(host, Command::Put(put), &[]);
         let Some(Outcome::Written(written)) = outcome else {
             panic!("write {} at host {host} of {} gave {outcome:?}", self.count, self.nodes)
         };

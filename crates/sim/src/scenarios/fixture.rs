@@ -26,7 +26,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
-use crate::world::observations::Happening;
+use crate::world::observations::Observation;
 
 const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
 
@@ -49,7 +49,7 @@ pub(crate) fn id(host: usize) -> NodeId {
     NodeId(host as u32 + 1)
 }
 
-pub(crate) struct Set {
+pub(crate) struct Fixture {
     pub world: World,
     /// Of the key.
     pub bucket: BucketId,
@@ -60,18 +60,18 @@ pub(crate) struct Set {
     pub outcomes: BTreeMap<RequestId, Outcome>,
 }
 
-impl Set {
+impl Fixture {
     /// Nine nodes, of which these are the replicas. A first copy comes from the first of them.
     pub(crate) fn new(seed: u64, replicas: &[usize]) -> Self {
-        let mut set = Self::founded(seed, TARGET + 1, replicas.len() as u8);
-        set.move_to(replicas);
-        let founder = set.world.hosts[0].node.as_ref().expect("it runs");
+        let mut fixture = Self::founded(seed, TARGET + 1, replicas.len() as u8);
+        fixture.move_to(replicas);
+        let founder = fixture.world.hosts[0].node.as_ref().expect("it runs");
         assert!(
             founder.group().voters().all(|voter| voter < id(VOTERS.end)),
             "{}",
             founder.group()
         );
-        set
+        fixture
     }
 
     /// The same with members that have the feature `UPKEEP`.
@@ -80,9 +80,9 @@ impl Set {
             n: replicas.len() as u8,
             ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
         };
-        let mut set = Self::with_setup(seed, TARGET + 1, bucket, |setup| setup.has_upkeep = true);
-        set.move_to(replicas);
-        set
+        let mut fixture = Self::with_setup(seed, TARGET + 1, bucket, |setup| setup.has_upkeep = true);
+        fixture.move_to(replicas);
+        fixture
     }
 
     /// So many nodes, and two spare hosts.
@@ -99,7 +99,7 @@ impl Set {
         Self::with_partitions(seed, nodes, only, 1)
     }
 
-    /// The same with several partitions, of which [`Set::part`] is the first.
+    /// The same with several partitions, of which [`Fixture::part`] is the first.
     pub(crate) fn with_partitions(seed: u64, nodes: usize, only: Bucket, partitions: u32) -> Self {
         Self::with_setup(seed, nodes, only, |setup| setup.partitions = partitions)
     }
@@ -111,7 +111,7 @@ impl Set {
             nodes,
             partitions: 1,
             buckets: vec![only],
-            compares_late: true,
+            pauses_anti_entropy: true,
             hostile_us: EVER_US,
             ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
@@ -119,7 +119,7 @@ impl Set {
         setup.network.delay_us = (50, 1_000);
         (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
         change(&mut setup);
-        let mut set = Self {
+        let mut fixture = Self {
             world: World::new(setup, 0),
             bucket,
             is_strict: true,
@@ -127,11 +127,11 @@ impl Set {
             outcomes: BTreeMap::new(),
         };
         // The group takes its voters from the nodes that run.
-        (VOTERS.end..nodes).for_each(|host| set.world.hosts[host].standing = Standing::Gone);
-        set.pass_ms(4_000);
-        (VOTERS.end..nodes).for_each(|host| set.world.add(host));
-        set.pass_ms(3_000);
-        set
+        (VOTERS.end..nodes).for_each(|host| fixture.world.hosts[host].standing = Standing::Gone);
+        fixture.pass_ms(4_000);
+        (VOTERS.end..nodes).for_each(|host| fixture.world.add(host));
+        fixture.pass_ms(3_000);
+        fixture
     }
 
     pub(crate) fn pass_ms(&mut self, ms: u64) {
@@ -142,8 +142,8 @@ impl Set {
             assert!(events < EVENTS_AT_ONCE_MAX, "a node spins, and no time passes");
             at_us = self.world.now_us;
         }
-        for happening in self.world.happenings.drain(..) {
-            if let Happening::Replied(request, outcome) = happening {
+        for observation in self.world.observations.drain(..) {
+            if let Observation::Replied(request, outcome) = observation {
                 self.outcomes.insert(request, outcome);
             }
         }
@@ -165,13 +165,13 @@ impl Set {
     /// Until these hosts know that a change is in this stage.
     #[track_caller]
     pub(crate) fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
-        let known = |set: &Self, host| Some(set.world.cluster_at(host)?.part(PLACE)?.change?.stage);
-        self.until(|set| hosts.iter().all(|host| known(set, *host) == Some(stage)));
+        let known = |fixture: &Self, host| Some(fixture.world.cluster_at(host)?.part(PLACE)?.change?.stage);
+        self.until(|fixture| hosts.iter().all(|host| known(fixture, *host) == Some(stage)));
     }
 
     #[track_caller]
     pub(crate) fn come_to_rest(&mut self) {
-        self.until(|set| set.cluster().is_at_rest());
+        self.until(|fixture| fixture.cluster().is_at_rest());
         self.pass_ms(200);
     }
 
@@ -189,13 +189,13 @@ impl Set {
     /// Hands the leader the command that is made for the newest epoch; true if it changes something.
     #[track_caller]
     pub(crate) fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
-        let leader = |set: &Self| {
-            let mut hosts = set.world.hosts.iter();
+        let leader = |fixture: &Self| {
+            let mut hosts = fixture.world.hosts.iter();
             hosts.position(|host| {
                 host.hears_late_us == 0 && host.node.as_ref().is_some_and(|node| node.group().is_leading())
             })
         };
-        self.until(|set| leader(set).is_some());
+        self.until(|fixture| leader(fixture).is_some());
         let (host, epoch) = (leader(self).expect("it was waited for"), self.cluster().epoch());
         self.world.step(host, Input::Propose(Box::new(command(epoch))));
         self.pass_ms(30);
@@ -334,7 +334,7 @@ impl Set {
     #[track_caller]
     pub(crate) fn call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> Option<Reply> {
         let request = self.begin_call(host, bucket, words, options);
-        self.until(|set| set.outcomes.contains_key(&request));
+        self.until(|fixture| fixture.outcomes.contains_key(&request));
         match &self.outcomes[&request] {
             Outcome::Replies(replies, _) => replies.decode()?.pop(),
             _ => None,

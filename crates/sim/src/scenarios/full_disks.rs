@@ -10,63 +10,63 @@ use torc_redis::RedisJob;
 use torc_txn::feed::{self, Mark, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
-use crate::scenarios::fixture::Set;
+use crate::scenarios::fixture::Fixture;
 
 const STRONG: BucketId = BucketId(1);
 
 /// The feed outlasts one full disk at a time, also while another node is down, and memory buckets that are too large.
 /// It goes when all disks are full, and its reader is told.
 pub(crate) fn disks_fill_in_turn_and_then_together(seed: u64) {
-    let mut set = Set::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
-    let mark = Mark::of(&call(&mut set, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
-    call(&mut set, 0, Job::of(&[b"INCR".as_slice(), b"n"]));
-    let commits = |set: &mut Set, host| {
+    let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
+    let mark = Mark::of(&call(&mut fixture, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
+    call(&mut fixture, 0, Job::of(&[b"INCR".as_slice(), b"n"]));
+    let commits = |fixture: &mut Fixture, host| {
         let mut watcher = Watcher::after(mark.revision);
-        let replies = call(set, host, watcher.job());
+        let replies = call(fixture, host, watcher.job());
         watcher.on_replies(&replies).map(|commits| commits.len())
     };
     for host in [0, 1, 2, 0, 1, 2] {
-        fill(&mut set, &[host], 6_000);
-        assert_eq!(commits(&mut set, host), Ok(1), "host {host} alone is full");
+        fill(&mut fixture, &[host], 6_000);
+        assert_eq!(commits(&mut fixture, host), Ok(1), "host {host} alone is full");
     }
 
-    set.kill(2);
+    fixture.kill(2);
     for host in [0, 1] {
-        fill(&mut set, &[host], 6_000);
+        fill(&mut fixture, &[host], 6_000);
         assert_eq!(
-            commits(&mut set, host),
+            commits(&mut fixture, host),
             Ok(1),
             "host {host} is full, and another is down"
         );
     }
-    set.start(2);
+    fixture.start(2);
 
-    report_free_bytes(&mut set, 1 << 40);
-    fill(&mut set, &[0, 1, 2], 8_000);
-    assert_eq!(commits(&mut set, 0), Ok(1), "only memory is short");
+    report_free_bytes(&mut fixture, 1 << 40);
+    fill(&mut fixture, &[0, 1, 2], 8_000);
+    assert_eq!(commits(&mut fixture, 0), Ok(1), "only memory is short");
 
-    report_free_bytes(&mut set, 0);
-    set.pass_ms(8_000);
-    assert!(matches!(commits(&mut set, 0), Err(Refusal::TooOld { .. })));
+    report_free_bytes(&mut fixture, 0);
+    fixture.pass_ms(8_000);
+    assert!(matches!(commits(&mut fixture, 0), Err(Refusal::TooOld { .. })));
 }
 
 /// Exactly these hosts refuse to add data from now on, and so much time passes.
-fn fill(set: &mut Set, full: &[usize], for_ms: u64) {
+fn fill(fixture: &mut Fixture, full: &[usize], for_ms: u64) {
     for host in 0..3 {
-        set.world.hosts[host].disk.space = if full.contains(&host) {
+        fixture.world.hosts[host].disk.space = if full.contains(&host) {
             DiskSpace::Scarce
         } else {
             DiskSpace::Enough
         };
-        if set.world.hosts[host].node.is_some() {
-            set.world.tell_health(host);
+        if fixture.world.hosts[host].node.is_some() {
+            fixture.world.tell_health(host);
         }
     }
-    set.pass_ms(for_ms);
+    fixture.pass_ms(for_ms);
 }
 
-fn report_free_bytes(set: &mut Set, free_bytes: u64) {
-    for node in set.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
+fn report_free_bytes(fixture: &mut Fixture, free_bytes: u64) {
+    for node in fixture.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
         node.set_usage(Usage {
             free_bytes,
             ..Usage::default()
@@ -75,16 +75,16 @@ fn report_free_bytes(set: &mut Set, free_bytes: u64) {
 }
 
 #[track_caller]
-fn call(set: &mut Set, host: usize, job: Job) -> Replies {
+fn call(fixture: &mut Fixture, host: usize, job: Job) -> Replies {
     let call = Call {
         bucket: STRONG,
         job,
         wait_ms: 0,
         options: Options::default(),
     };
-    let request = set.world.request(host, Command::Call(call)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&request));
-    match set.outcomes.remove(&request) {
+    let request = fixture.world.request(host, Command::Call(call)).expect("the host runs");
+    fixture.until(|fixture| fixture.outcomes.contains_key(&request));
+    match fixture.outcomes.remove(&request) {
         Some(Outcome::Replies(replies, _)) => replies,
         other => panic!("a call gave {other:?}"),
     }

@@ -5,43 +5,43 @@ use torc_core::raft::PATIENCE_MS;
 use torc_redis::Reply;
 
 use crate::rng::Rng;
-use crate::scenarios::fixture::Set;
+use crate::scenarios::fixture::Fixture;
 use crate::scenarios::split_bucket::NODES;
 use crate::world::lifecycle::Death;
 
 const TTL_MS: i64 = 1_000_000;
 
 /// A group of `n` that has been quiescent for longer than a heartbeat is good for. Answers its leader and followers.
-fn idle(seed: u64, n: u8) -> (Set, usize, Vec<usize>) {
-    let mut set = Set::with_split_bucket(seed, n);
-    set.run_line(0, &format!("SET n 1 PX {TTL_MS}"));
-    set.pass_ms(8_000 + Rng::new(seed, 1).below(1_000));
-    let (leader, view) = set.leaders().pop().expect("the group has a leader");
+fn idle(seed: u64, n: u8) -> (Fixture, usize, Vec<usize>) {
+    let mut fixture = Fixture::with_split_bucket(seed, n);
+    fixture.run_line(0, &format!("SET n 1 PX {TTL_MS}"));
+    fixture.pass_ms(8_000 + Rng::new(seed, 1).below(1_000));
+    let (leader, view) = fixture.leaders().pop().expect("the group has a leader");
     assert!(view.copy.is_some_and(|copy| copy.is_quiescent), "it is idle");
-    let voters = view.voters.iter().map(|voter| set.world.index_of(*voter));
+    let voters = view.voters.iter().map(|voter| fixture.world.index_of(*voter));
     let followers = Vec::from_iter(voters.filter(|host| *host != leader));
-    (set, leader, followers)
+    (fixture, leader, followers)
 }
 
 /// No message passes between these hosts and the others.
-fn cut_off(set: &mut Set, hosts: &[usize]) {
+fn cut_off(fixture: &mut Fixture, hosts: &[usize]) {
     for other in (0..NODES).filter(|other| !hosts.contains(other)) {
         for host in hosts {
-            set.world.network.cut(*host, other);
-            set.world.network.cut(other, *host);
+            fixture.world.network.cut(*host, other);
+            fixture.world.network.cut(other, *host);
         }
     }
 }
 
 /// The ttl is extended by the outage, and by 10 s more at most.
 pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
-    let (mut set, ..) = idle(seed, 3);
-    set.pass_ms(42_000);
-    (0..NODES).for_each(|host| set.world.kill(host, Death::Machine, 30_000_000));
-    set.pass_ms(30_000);
-    set.until(|set| !set.leaders().is_empty());
-    set.pass_ms(2_000);
-    let Reply::Integer(left_ms) = set.run_line(0, "PTTL n") else {
+    let (mut fixture, ..) = idle(seed, 3);
+    fixture.pass_ms(42_000);
+    (0..NODES).for_each(|host| fixture.world.kill(host, Death::Machine, 30_000_000));
+    fixture.pass_ms(30_000);
+    fixture.until(|fixture| !fixture.leaders().is_empty());
+    fixture.pass_ms(2_000);
+    let Reply::Integer(left_ms) = fixture.run_line(0, "PTTL n") else {
         panic!("a ttl is a number")
     };
     let counted_ms = TTL_MS - left_ms;
@@ -50,31 +50,31 @@ pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
 
 /// A follower answers at once, and without a gap while the group resumes. Without its leader it goes on for a while.
 pub(crate) fn the_leader_of_an_idle_group_is_cut_off(seed: u64) {
-    let (mut set, leader, followers) = idle(seed, 3);
-    let served = |set: &Set| {
-        set.world.hosts[followers[0]]
+    let (mut fixture, leader, followers) = idle(seed, 3);
+    let served = |fixture: &Fixture| {
+        fixture.world.hosts[followers[0]]
             .node
             .as_ref()
             .map(|node| node.stats().stale_reads)
     };
     for count in 1..=100 {
-        assert_eq!(set.reply_within(50, followers[0], "GET n"), Some(Reply::bulk("1")));
-        assert_eq!(served(&set), Some(count), "the follower answers by itself");
+        assert_eq!(fixture.reply_within(50, followers[0], "GET n"), Some(Reply::bulk("1")));
+        assert_eq!(served(&fixture), Some(count), "the follower answers by itself");
     }
-    set.pass_ms(8_000);
-    cut_off(&mut set, &[leader]);
-    set.pass_ms(1_000);
-    assert_eq!(set.reply_within(10, followers[0], "GET n"), Some(Reply::bulk("1")));
+    fixture.pass_ms(8_000);
+    cut_off(&mut fixture, &[leader]);
+    fixture.pass_ms(1_000);
+    assert_eq!(fixture.reply_within(10, followers[0], "GET n"), Some(Reply::bulk("1")));
 }
 
 /// The other three elect a leader, and write.
 pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
-    let (mut set, leader, followers) = idle(seed, 5);
-    cut_off(&mut set, &[leader, followers[0]]);
-    set.send_line(followers[1], "INCR n");
-    set.pass_ms(PATIENCE_MS + STALE_MS_MAX + 10);
+    let (mut fixture, leader, followers) = idle(seed, 5);
+    cut_off(&mut fixture, &[leader, followers[0]]);
+    fixture.send_line(followers[1], "INCR n");
+    fixture.pass_ms(PATIENCE_MS + STALE_MS_MAX + 10);
     assert_eq!(
-        set.reply_within(10, followers[0], "GET n"),
+        fixture.reply_within(10, followers[0], "GET n"),
         None,
         "its records are too old"
     );
@@ -82,13 +82,13 @@ pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
 
 /// Reports wait in its socket, and the news of a later write does not reach it.
 pub(crate) fn a_follower_of_an_idle_group_is_paused(seed: u64) {
-    let (mut set, leader, followers) = idle(seed, 3);
-    set.world.pause(followers[0], 7_000_000);
-    set.pass_ms(1_000);
-    cut_off(&mut set, &followers[..1]);
-    assert_eq!(set.reply_within(6_010, leader, "INCR n"), Some(Reply::Integer(2)));
+    let (mut fixture, leader, followers) = idle(seed, 3);
+    fixture.world.pause(followers[0], 7_000_000);
+    fixture.pass_ms(1_000);
+    cut_off(&mut fixture, &followers[..1]);
+    assert_eq!(fixture.reply_within(6_010, leader, "INCR n"), Some(Reply::Integer(2)));
     assert_eq!(
-        set.reply_within(10, followers[0], "GET n"),
+        fixture.reply_within(10, followers[0], "GET n"),
         None,
         "its records are too old"
     );

@@ -4,15 +4,15 @@ use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
 
-use crate::scenarios::fixture::{A, B, SOURCE, Set};
+use crate::scenarios::fixture::{A, B, Fixture, SOURCE};
 use crate::world::disk::SyncMode;
 
 const WANTS: [KeysWant; 3] = [KeysWant::Count { end: None }, KeysWant::Keys(9), KeysWant::Records(9)];
 
 /// How many keys a host counts or lists; `None` if it does not answer soon.
-fn keys_at(set: &mut Set, host: usize, want: KeysWant, r: QuorumSize) -> Option<u64> {
+fn keys_at(fixture: &mut Fixture, host: usize, want: KeysWant, r: QuorumSize) -> Option<u64> {
     let command = Command::Keys(Keys {
-        bucket: set.bucket,
+        bucket: fixture.bucket,
         start: KeysStart::Beginning,
         want,
         options: Options {
@@ -20,48 +20,48 @@ fn keys_at(set: &mut Set, host: usize, want: KeysWant, r: QuorumSize) -> Option<
             ..Options::default()
         },
     });
-    match set.ask(host, command, &[])? {
+    match fixture.ask(host, command, &[])? {
         Outcome::Keys(page) => Some(page.counted + page.items.len() as u64),
         other => panic!("a scan gave {other:?}"),
     }
 }
 
 pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
-    let mut set = Set::upgraded(seed, &[A, B, SOURCE]);
-    set.put(B, "v", Quorum, &[A]);
-    assert!(!set.holds(A));
+    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    fixture.put(B, "v", Quorum, &[A]);
+    assert!(!fixture.holds(A));
     let want = WANTS[seed as usize % WANTS.len()];
-    assert_eq!(keys_at(&mut set, A, want, Quorum), Some(1));
+    assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(1));
 }
 
 /// All replicas have a record of that name.
 pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
-    let mut set = Set::upgraded(seed, &[A, B, SOURCE]);
-    set.put(B, "v", All, &[]);
-    let deleted = set.ask(B, set.to_write(None, Quorum), &[A]);
+    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    fixture.put(B, "v", All, &[]);
+    let deleted = fixture.ask(B, fixture.to_write(None, Quorum), &[A]);
     assert!(matches!(deleted, Some(Outcome::Written(_))), "{deleted:?}");
     let want = WANTS[seed as usize % WANTS.len()];
-    assert_eq!(keys_at(&mut set, A, want, Quorum), Some(0));
+    assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(0));
 }
 
 /// A crash could still take the put back. The replica that sends only a digest has none of its records to look at.
 pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
-    let mut set = Set::upgraded(seed, &[A, B, SOURCE]);
-    set.world.hosts[B].disk.mode = SyncMode::Slow(400_000);
-    set.put(A, "v", One, &[]);
+    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    fixture.world.hosts[B].disk.mode = SyncMode::Slow(400_000);
+    fixture.put(A, "v", One, &[]);
     let want = WANTS[seed as usize % WANTS.len()];
-    assert_eq!(keys_at(&mut set, A, want, All), None);
-    set.pass_ms(1_000);
-    assert_eq!(keys_at(&mut set, A, want, All), Some(1));
+    assert_eq!(keys_at(&mut fixture, A, want, All), None);
+    fixture.pass_ms(1_000);
+    assert_eq!(keys_at(&mut fixture, A, want, All), Some(1));
 }
 
 /// One of the two is the replica that the lister asks first.
 pub(crate) fn a_replica_hears_nothing(seed: u64) {
     for deaf in [B, SOURCE] {
-        let mut set = Set::upgraded(seed, &[A, B, SOURCE]);
-        set.put(A, "v", All, &[]);
-        set.world.network.cut(A, deaf);
+        let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+        fixture.put(A, "v", All, &[]);
+        fixture.world.network.cut(A, deaf);
         let want = WANTS[seed as usize % WANTS.len()];
-        assert_eq!(keys_at(&mut set, A, want, Quorum), Some(1));
+        assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(1));
     }
 }

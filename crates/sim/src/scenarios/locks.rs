@@ -5,7 +5,7 @@ use torc_core::cluster;
 use torc_redis::Reply;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::fixture::{Set, id};
+use crate::scenarios::fixture::{Fixture, id};
 use crate::scenarios::split_bucket::{NODES, STRONG};
 use crate::world::lifecycle::Death;
 
@@ -13,38 +13,38 @@ use crate::world::lifecycle::Death;
 const DELAY_MS: u64 = 20;
 
 /// Also answers a host that leads neither group, and the others.
-fn two_groups(seed: u64) -> (Set, usize, Vec<usize>) {
-    let mut set = Set::with_split_bucket(seed, 3);
-    set.run_line(0, "DEL b");
+fn two_groups(seed: u64) -> (Fixture, usize, Vec<usize>) {
+    let mut fixture = Fixture::with_split_bucket(seed, 3);
+    fixture.run_line(0, "DEL b");
     let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
-    set.decide(|_| cluster::Command::Split { group, first });
-    set.until(|set| set.cluster().splits().count() == 0);
+    fixture.decide(|_| cluster::Command::Split { group, first });
+    fixture.until(|fixture| fixture.cluster().splits().count() == 0);
     // The leaders are balanced meanwhile.
     for _ in 0..20 {
-        (0..NODES).for_each(|host| drop(set.run_line(host, "DEL b d")));
-        set.pass_ms(1_000);
+        (0..NODES).for_each(|host| drop(fixture.run_line(host, "DEL b d")));
+        fixture.pass_ms(1_000);
     }
-    let leaders = set.leaders();
+    let leaders = fixture.leaders();
     let coordinator = (0..NODES).rfind(|host| leaders.iter().all(|(leader, _)| leader != host));
     let coordinator = coordinator.expect("two nodes lead at most");
-    set.world.network.slow_down(coordinator, DELAY_MS * 1_000);
+    fixture.world.network.slow_down(coordinator, DELAY_MS * 1_000);
     (
-        set,
+        fixture,
         coordinator,
         (0..NODES).filter(|host| *host != coordinator).collect(),
     )
 }
 
-fn lock_b_and_d(set: &mut Set, coordinator: usize) {
-    set.send_line(coordinator, "DEL b d");
-    set.pass_ms(DELAY_MS * 3 / 2);
-    let locks = Vec::from_iter(set.leaders().iter().map(|(_, view)| view.locks));
+fn lock_b_and_d(fixture: &mut Fixture, coordinator: usize) {
+    fixture.send_line(coordinator, "DEL b d");
+    fixture.pass_ms(DELAY_MS * 3 / 2);
+    let locks = Vec::from_iter(fixture.leaders().iter().map(|(_, view)| view.locks));
     assert_eq!(locks, [1, 1], "it has both locks");
 }
 
 /// The first waiter needs a slot that is locked, in another group or in its element's. The later ones don't.
 pub(crate) fn a_lock_holds_up_the_first_waiter(seed: u64) {
-    let (mut set, coordinator, hosts) = two_groups(seed);
+    let (mut fixture, coordinator, hosts) = two_groups(seed);
     let element_in = |reply| match reply {
         Some(Reply::Array(mut key_and_element)) => key_and_element.pop(),
         other => other,
@@ -53,30 +53,30 @@ pub(crate) fn a_lock_holds_up_the_first_waiter(seed: u64) {
         for later in [["BLPOP c a 0", "BLPOP a 0"], ["BLPOP a 0", "BLPOP c a 0"]] {
             let mut waiters = Vec::new();
             for (line, host) in [first, later[0], later[1]].into_iter().zip(&hosts) {
-                waiters.push(set.send_line(*host, line));
-                set.pass_ms(100);
+                waiters.push(fixture.send_line(*host, line));
+                fixture.pass_ms(100);
             }
-            lock_b_and_d(&mut set, coordinator);
-            set.world.pause(coordinator, 1_200_000);
-            let pushed = set.reply_within(2_000, hosts[3], "RPUSH a 0 1");
+            lock_b_and_d(&mut fixture, coordinator);
+            fixture.world.pause(coordinator, 1_200_000);
+            let pushed = fixture.reply_within(2_000, hosts[3], "RPUSH a 0 1");
             assert_eq!(pushed, Some(Reply::Integer(2)));
-            set.reply_within(500, hosts[3], "RPUSH a 2");
-            let elements = Vec::from_iter(waiters.iter().map(|waiter| element_in(set.reply_to(*waiter))));
+            fixture.reply_within(500, hosts[3], "RPUSH a 2");
+            let elements = Vec::from_iter(waiters.iter().map(|waiter| element_in(fixture.reply_to(*waiter))));
             let expected = ["0", "1", "2"].map(|element| Some(Reply::bulk(element)));
             assert_eq!(elements, expected, "{first}, {later:?}");
-            set.run_line(hosts[3], "DEL b");
+            fixture.run_line(hosts[3], "DEL b");
         }
     }
 }
 
 /// Its keys are free as soon as their leaders see its connections break.
 pub(crate) fn a_coordinator_dies_with_its_locks(seed: u64) {
-    let (mut set, coordinator, hosts) = two_groups(seed);
-    lock_b_and_d(&mut set, coordinator);
-    set.world.kill(coordinator, Death::Process, 60_000_000);
-    set.until(|set| {
-        let mut nodes = set.world.hosts.iter().filter_map(|host| host.node.as_ref());
+    let (mut fixture, coordinator, hosts) = two_groups(seed);
+    lock_b_and_d(&mut fixture, coordinator);
+    fixture.world.kill(coordinator, Death::Process, 60_000_000);
+    fixture.until(|fixture| {
+        let mut nodes = fixture.world.hosts.iter().filter_map(|host| host.node.as_ref());
         nodes.all(|node| !node.is_reachable(id(coordinator)))
     });
-    assert_eq!(set.reply_within(100, hosts[0], "DEL b d"), Some(Reply::Integer(0)));
+    assert_eq!(fixture.reply_within(100, hosts[0], "DEL b d"), Some(Reply::Integer(0)));
 }

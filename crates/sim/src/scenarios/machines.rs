@@ -14,7 +14,7 @@ use torc_core::model::quorum::QuorumSize::Quorum;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::fixture::{BUCKET, Set, id};
+use crate::scenarios::fixture::{BUCKET, Fixture, id};
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 use crate::world::World;
@@ -43,30 +43,30 @@ pub(crate) fn the_machine_of_the_founder_crashes(seed: u64) {
 pub(crate) fn the_nodes_name_other_machines(seed: u64) {
     let mut clients = Clients::new(seed);
     clients.work(0);
-    let set = &mut clients.set;
+    let fixture = &mut clients.fixture;
     for host in 0..HOSTS {
         let id = id(host);
         let member = Member {
             machine: Some(format!("other{}", host % MACHINES).into()),
-            ..set.cluster().member(id).expect("a founder").clone()
+            ..fixture.cluster().member(id).expect("a founder").clone()
         };
-        set.propose(|expected| cluster::Command::Describe { expected, id, member });
-        set.pass_ms(500);
+        fixture.propose(|expected| cluster::Command::Describe { expected, id, member });
+        fixture.pass_ms(500);
     }
     let mut plans = 0;
-    while !set.cluster().is_settled() {
+    while !fixture.cluster().is_settled() {
         plans += 1;
         assert!(plans < 10, "the cluster does not settle");
-        if let Some(command) = Chore::Plan(Arc::new(set.cluster().clone()), Conditions::default()).work() {
-            set.propose(|_| command);
+        if let Some(command) = Chore::Plan(Arc::new(fixture.cluster().clone()), Conditions::default()).work() {
+            fixture.propose(|_| command);
         }
-        set.come_to_rest();
+        fixture.come_to_rest();
     }
     (0..MACHINES).for_each(|machine| clients.outlive(machine));
 }
 
 struct Clients {
-    set: Set,
+    fixture: Fixture,
     /// Each has written new keys, and raised every counter by one.
     rounds: i64,
 }
@@ -86,39 +86,39 @@ impl Clients {
         };
         setup.network.delay_us = (50, 1_000);
         (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
-        let mut set = Set {
+        let mut fixture = Fixture {
             world: World::new(setup, 0),
             bucket: AVAILABLE,
             is_strict: true,
             watched: None,
             outcomes: BTreeMap::new(),
         };
-        set.pass_ms(7_000);
-        Self { set, rounds: 0 }
+        fixture.pass_ms(7_000);
+        Self { fixture, rounds: 0 }
     }
 
     /// A machine loses its power. The others have all that was acknowledged, take writes, and decide.
     fn outlive(&mut self, machine: usize) {
-        let cluster = self.set.cluster();
+        let cluster = self.fixture.cluster();
         let machine_of = |host: usize| cluster.member(id(host)).expect("a founder").machine();
         let name = BTreeSet::from_iter((0..HOSTS).map(machine_of)).into_iter().nth(machine);
         let (struck, others): (Vec<_>, Vec<_>) = (0..HOSTS).partition(|host| Some(machine_of(*host)) == name);
         assert_eq!(struck.len(), NODES_PER_MACHINE);
         self.work(struck[0]);
         for host in struck {
-            self.set.world.kill(host, Death::Machine, DOWN_MS * 1_000);
+            self.fixture.world.kill(host, Death::Machine, DOWN_MS * 1_000);
         }
-        let back_us = self.set.world.now_us + DOWN_MS * 1_000;
-        self.set.pass_ms(10_000);
+        let back_us = self.fixture.world.now_us + DOWN_MS * 1_000;
+        self.fixture.pass_ms(10_000);
         self.work(others[0]);
         let events = 1 << (machine + 2);
-        self.set
+        self.fixture
             .decide(|expected| cluster::Command::SetEvents { expected, events });
         assert!(
-            self.set.world.now_us < back_us,
+            self.fixture.world.now_us < back_us,
             "the others have waited for the machine"
         );
-        self.set.pass_ms(DOWN_MS);
+        self.fixture.pass_ms(DOWN_MS);
     }
 
     /// One round at a host. Only replicas count for its quorums.
@@ -127,9 +127,9 @@ impl Clients {
         for key in 0..self.rounds * KEYS_PER_ROUND {
             let is_new = key >= (self.rounds - 1) * KEYS_PER_ROUND;
             let mut command = if is_new {
-                self.set.to_write(Some("v"), Quorum)
+                self.fixture.to_write(Some("v"), Quorum)
             } else {
-                self.set.to_read(Quorum)
+                self.fixture.to_read(Quorum)
             };
             match &mut command {
                 Command::Put(put) => put.target.key = Bytes::from(key.to_string()),
@@ -163,8 +163,8 @@ impl Clients {
     }
 
     fn ask(&mut self, host: usize, command: Command) -> Outcome {
-        let request = self.set.world.request(host, command).expect("the host runs");
-        self.set.until(|set| set.outcomes.contains_key(&request));
-        self.set.outcomes.remove(&request).expect("it was waited for")
+        let request = self.fixture.world.request(host, command).expect("the host runs");
+        self.fixture.until(|fixture| fixture.outcomes.contains_key(&request));
+        self.fixture.outcomes.remove(&request).expect("it was waited for")
     }
 }

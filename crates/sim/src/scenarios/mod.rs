@@ -162,7 +162,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::StampsUnbounded, slow_disks::the_only_replica_is_slow),
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
     (Mutant::HintsUnbounded, slow_disks::the_fallback_is_slow),
-    (Mutant::BusyReplicaLost, slow_disks::a_burst_meets_sound_disks),
+    (Mutant::BusyReplicaLost, slow_disks::a_burst_meets_healthy_disks),
     (Mutant::IgnoresBackpressure, slow_disks::a_follower_is_slow),
     (
         Mutant::DroppedLogUncounted,

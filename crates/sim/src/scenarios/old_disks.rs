@@ -8,93 +8,93 @@ use torc_core::model::command::Options;
 use torc_core::node::Node;
 use torc_redis::Reply;
 
-use crate::scenarios::fixture::{Set, id};
+use crate::scenarios::fixture::{Fixture, id};
 use crate::world::lifecycle::Death;
 
 const STRONG: BucketId = BucketId(1);
 
-fn three_nodes(seed: u64) -> Set {
-    Set::with_setup(seed, 3, Bucket::consistent(STRONG, "strong"), |setup| {
+fn three_nodes(seed: u64) -> Fixture {
+    Fixture::with_setup(seed, 3, Bucket::consistent(STRONG, "strong"), |setup| {
         setup.has_upkeep = true
     })
 }
 
-fn node(set: &Set, host: usize) -> &Node {
-    set.world.hosts[host].node.as_ref().expect("it runs")
+fn node(fixture: &Fixture, host: usize) -> &Node {
+    fixture.world.hosts[host].node.as_ref().expect("it runs")
 }
 
 /// The leader makes a first change, which only the returned host keeps. It then makes a second one without that host.
-fn diverge(set: &mut Set, leader: usize, change: impl Fn(&mut Set, &'static str)) -> usize {
+fn diverge(fixture: &mut Fixture, leader: usize, change: impl Fn(&mut Fixture, &'static str)) -> usize {
     let (keeper, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    set.kill(away);
-    set.world.hosts[leader].copy = Some(set.world.hosts[leader].disk.copy());
-    change(set, "lost");
-    set.pass_ms(2_000);
-    set.world.kill(leader, Death::Restore, u64::from(u32::MAX));
-    set.kill(keeper);
-    set.start(away);
-    set.start(leader);
-    set.pass_ms(5_000);
-    change(set, "kept");
-    set.start(keeper);
-    set.pass_ms(20_000);
+    fixture.kill(away);
+    fixture.world.hosts[leader].copy = Some(fixture.world.hosts[leader].disk.copy());
+    change(fixture, "lost");
+    fixture.pass_ms(2_000);
+    fixture.world.kill(leader, Death::Restore, u64::from(u32::MAX));
+    fixture.kill(keeper);
+    fixture.start(away);
+    fixture.start(leader);
+    fixture.pass_ms(5_000);
+    change(fixture, "kept");
+    fixture.start(keeper);
+    fixture.pass_ms(20_000);
     keeper
 }
 
 /// All nodes end with the leader's cluster state.
 pub(crate) fn the_cluster_group_loses_an_entry(seed: u64) {
-    let mut set = three_nodes(seed);
-    let leader = (0..3).find(|host| node(&set, *host).group().is_leading());
+    let mut fixture = three_nodes(seed);
+    let leader = (0..3).find(|host| node(&fixture, *host).group().is_leading());
     let leader = leader.expect("the group has a leader");
-    diverge(&mut set, leader, |set, address| {
-        let known = set.world.cluster_at(leader).expect("it runs");
+    diverge(&mut fixture, leader, |fixture, address| {
+        let known = fixture.world.cluster_at(leader).expect("it runs");
         let (id, member) = known.members().nth(usize::from(address == "lost")).expect("a member");
         let member = Member {
             address: address.into(),
             ..member.clone()
         };
         let expected = known.epoch();
-        set.propose(|_| Command::Describe { expected, id, member });
+        fixture.propose(|_| Command::Describe { expected, id, member });
     });
-    let state = node(&set, leader).group().cluster();
+    let state = node(&fixture, leader).group().cluster();
     assert!(state.members().any(|(_, member)| &*member.address == "kept"));
     for host in 0..3 {
-        assert!(node(&set, host).group().cluster() == state, "host {host} differs");
+        assert!(node(&fixture, host).group().cluster() == state, "host {host} differs");
     }
 }
 
 /// The member that has the lost write gives it up, and serves what the leader has.
 pub(crate) fn a_bucket_loses_a_write(seed: u64) {
-    let mut set = three_nodes(seed);
-    let call = |set: &mut Set, host, words: &[&[u8]], stale| {
+    let mut fixture = three_nodes(seed);
+    let call = |fixture: &mut Fixture, host, words: &[&[u8]], stale| {
         let options = Options {
             stale,
             ..Options::default()
         };
-        set.call(host, STRONG, words, options)
+        fixture.call(host, STRONG, words, options)
     };
-    assert_eq!(call(&mut set, 0, &[b"INCR", b"n"], false), Some(Reply::Integer(1)));
-    set.pass_ms(1_000);
-    let view = node(&set, 0).groups().pop().expect("the bucket has a group");
+    assert_eq!(call(&mut fixture, 0, &[b"INCR", b"n"], false), Some(Reply::Integer(1)));
+    fixture.pass_ms(1_000);
+    let view = node(&fixture, 0).groups().pop().expect("the bucket has a group");
     let leader = (0..3).find(|host| view.leader == Some(id(*host)));
     let leader = leader.expect("the group has a leader");
-    let keeper = diverge(&mut set, leader, |set, key| {
+    let keeper = diverge(&mut fixture, leader, |fixture, key| {
         assert_eq!(
-            call(set, leader, &[b"INCR", key.as_bytes()], false),
+            call(fixture, leader, &[b"INCR", key.as_bytes()], false),
             Some(Reply::Integer(1))
         );
     });
     for (key, count) in [(&b"n"[..], 1), (b"lost", 0), (b"kept", 1)] {
         assert_eq!(
-            call(&mut set, keeper, &[b"EXISTS", key], true),
+            call(&mut fixture, keeper, &[b"EXISTS", key], true),
             Some(Reply::Integer(count))
         );
     }
     // The host still votes: two of three are needed.
-    set.kill(leader);
-    set.pass_ms(5_000);
+    fixture.kill(leader);
+    fixture.pass_ms(5_000);
     assert_eq!(
-        call(&mut set, keeper, &[b"INCR", b"kept"], false),
+        call(&mut fixture, keeper, &[b"INCR", b"kept"], false),
         Some(Reply::Integer(2))
     );
 }

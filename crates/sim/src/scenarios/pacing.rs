@@ -12,7 +12,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::protocol::work::Work;
 use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
-use crate::scenarios::fixture::{BUCKET, PLACE, Set, id};
+use crate::scenarios::fixture::{BUCKET, Fixture, PLACE, id};
 use crate::world::bandwidth::Bandwidth;
 
 const GIVES: usize = 0;
@@ -26,49 +26,54 @@ const THINK_MS: u64 = 10;
 
 /// The target's disk writes 10 MB a second, and the client's commits queue behind the pages.
 pub(crate) fn a_move_shares_a_narrow_disk(seed: u64) {
-    let mut set = ready_to_move(seed);
-    set.world.hosts[TAKES].disk.bytes_per_second = Some(10_000_000);
-    assert_median_rises_at_most(6, 1_800, set);
+    let mut fixture = ready_to_move(seed);
+    fixture.world.hosts[TAKES].disk.bytes_per_second = Some(10_000_000);
+    assert_median_rises_at_most(6, 1_800, fixture);
 }
 
 /// The links carry 10 MB a second, and the client's puts queue behind pages of full size.
 pub(crate) fn a_move_shares_a_narrow_link(seed: u64) {
-    let mut set = ready_to_move(seed);
-    set.world.network.bandwidth = Some(Bandwidth::new(10_000));
-    set.world
+    let mut fixture = ready_to_move(seed);
+    fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
+    fixture
+        .world
         .hosts
         .iter_mut()
         .for_each(|host| host.disk.page_records_max = u32::MAX);
-    assert_median_rises_at_most(30, 900, set);
+    assert_median_rises_at_most(30, 900, fixture);
 }
 
 /// Compares the client's puts before the move with those in its first `watched_ms`.
-fn assert_median_rises_at_most(ms: u64, watched_ms: u64, mut set: Set) {
-    let mut alone_ms = set.serve_client(1_000, None);
-    set.resume(None);
-    let mut beside_ms = set.serve_client(watched_ms, None);
+fn assert_median_rises_at_most(ms: u64, watched_ms: u64, mut fixture: Fixture) {
+    let mut alone_ms = fixture.serve_client(1_000, None);
+    fixture.resume(None);
+    let mut beside_ms = fixture.serve_client(watched_ms, None);
     let [alone_ms, beside_ms] = [&mut alone_ms, &mut beside_ms].map(|times| {
         times.sort_unstable();
         times[times.len() / 2]
     });
-    assert!(set.copied() > TRANSFERS_FLOOR, "{} bytes were copied", set.copied());
+    assert!(
+        fixture.copied() > TRANSFERS_FLOOR,
+        "{} bytes were copied",
+        fixture.copied()
+    );
     assert!(
         beside_ms <= alone_ms + ms,
         "the median put took {beside_ms} ms beside the move, and {alone_ms} ms before"
     );
-    set.come_to_rest();
+    fixture.come_to_rest();
 }
 
 /// Clients wait for the target's thread, then for the source's, and then for neither.
 pub(crate) fn a_move_meets_busy_threads(seed: u64) {
-    let mut set = ready_to_move(seed);
+    let mut fixture = ready_to_move(seed);
     let mut copied_in_ms = |ms: u64, jammed: Option<usize>| {
-        set.serve_client(4_000, jammed);
-        let before = set.copied();
-        set.resume(jammed);
-        set.serve_client(ms, jammed);
-        set.world.pause_work(TAKES, Work::Transfers, true);
-        set.copied() - before
+        fixture.serve_client(4_000, jammed);
+        let before = fixture.copied();
+        fixture.resume(jammed);
+        fixture.serve_client(ms, jammed);
+        fixture.world.pause_work(TAKES, Work::Transfers, true);
+        fixture.copied() - before
     };
     for jammed in [TAKES, GIVES] {
         let bytes = copied_in_ms(1_000, Some(jammed));
@@ -83,26 +88,26 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
 
 /// The source names no rate, and so gets the floor while it has clients.
 pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
-    let mut set = ready_to_move(seed);
-    set.world.hosts[GIVES].names_no_rates = true;
-    set.serve_client(4_000, None);
-    let before = set.copied();
-    set.resume(None);
-    set.serve_client(1_000, None);
-    let bytes = set.copied() - before;
+    let mut fixture = ready_to_move(seed);
+    fixture.world.hosts[GIVES].names_no_rates = true;
+    fixture.serve_client(4_000, None);
+    let before = fixture.copied();
+    fixture.resume(None);
+    fixture.serve_client(1_000, None);
+    let bytes = fixture.copied() - before;
     assert!(
         (TRANSFERS_FLOOR / 2..TRANSFERS_FLOOR * 3 / 2).contains(&bytes),
         "{bytes} bytes were copied in a second"
     );
-    set.come_to_rest();
+    fixture.come_to_rest();
 }
 
 /// A stall that the work has not caused costs it about a second.
 pub(crate) fn a_node_stalls_once(seed: u64) {
-    let mut set = ready_to_move(seed);
+    let mut fixture = ready_to_move(seed);
     let mut budget_after = |ms, jammed| {
-        set.serve_client(ms, jammed);
-        let node = set.world.hosts[TAKES].node.as_ref();
+        fixture.serve_client(ms, jammed);
+        let node = fixture.world.hosts[TAKES].node.as_ref();
         node.expect("it runs").background().controller.budget()
     };
     assert_eq!(budget_after(5_000, None), BUDGET_MAX);
@@ -113,27 +118,31 @@ pub(crate) fn a_node_stalls_once(seed: u64) {
 
 /// Clients wait for the target's thread throughout. The move ends, and the time left that it gives is about right.
 pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
-    let mut set = ready_to_move(seed);
-    set.serve_client(1_000, Some(TAKES));
-    set.resume(Some(TAKES));
+    let mut fixture = ready_to_move(seed);
+    fixture.serve_client(1_000, Some(TAKES));
+    fixture.resume(Some(TAKES));
     let bytes = (RECORDS * VALUE.len()) as u64;
-    let give_up_us = set.world.now_us + 4 * bytes * 1_000_000 / TRANSFERS_FLOOR;
-    let serve_until = |set: &mut Set, holds: &dyn Fn(&Set) -> bool| {
-        while !holds(set) {
-            assert!(set.world.now_us < give_up_us, "{} bytes were copied", set.copied());
-            set.serve_client(1, Some(TAKES));
+    let give_up_us = fixture.world.now_us + 4 * bytes * 1_000_000 / TRANSFERS_FLOOR;
+    let serve_until = |fixture: &mut Fixture, holds: &dyn Fn(&Fixture) -> bool| {
+        while !holds(fixture) {
+            assert!(
+                fixture.world.now_us < give_up_us,
+                "{} bytes were copied",
+                fixture.copied()
+            );
+            fixture.serve_client(1, Some(TAKES));
         }
     };
-    let before = set.copied();
-    serve_until(&mut set, &|set| set.copied() > before + bytes * 2 / 3);
+    let before = fixture.copied();
+    serve_until(&mut fixture, &|fixture| fixture.copied() > before + bytes * 2 / 3);
     let (asked_us, now) = (
-        set.world.now_us,
-        set.world.hosts[TAKES].clock.now(set.world.now_us).time,
+        fixture.world.now_us,
+        fixture.world.hosts[TAKES].clock.now(fixture.world.now_us).time,
     );
-    let node = set.world.hosts[TAKES].node.as_ref().expect("it runs");
+    let node = fixture.world.hosts[TAKES].node.as_ref().expect("it runs");
     let said = node.background().backlog(Work::Transfers, now).seconds_left;
-    serve_until(&mut set, &|set| set.cluster().is_at_rest());
-    let took = (set.world.now_us - asked_us) / 1_000_000;
+    serve_until(&mut fixture, &|fixture| fixture.cluster().is_at_rest());
+    let took = (fixture.world.now_us - asked_us) / 1_000_000;
     assert!(
         said.is_some_and(|said| said.abs_diff(took) <= 3),
         "{said:?} seconds were said to be left, and it took {took}"
@@ -141,28 +150,29 @@ pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
 }
 
 /// All partitions but the client's are planned to move, and the target is paused. A page holds one record.
-fn ready_to_move(seed: u64) -> Set {
+fn ready_to_move(seed: u64) -> Fixture {
     let bucket = Bucket {
         n: 1,
         ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
     };
-    let mut set = Set::with_partitions(seed, 3, bucket, 32);
-    set.gather_at(GIVES);
-    set.come_to_rest();
+    let mut fixture = Fixture::with_partitions(seed, 3, bucket, 32);
+    fixture.gather_at(GIVES);
+    fixture.come_to_rest();
     for key in 0..RECORDS {
-        set.begin_put(&key.to_string(), VALUE);
-        set.pass_ms(1);
+        fixture.begin_put(&key.to_string(), VALUE);
+        fixture.pass_ms(1);
     }
-    set.world
+    fixture
+        .world
         .hosts
         .iter_mut()
         .for_each(|host| host.disk.page_records_max = 1);
-    set.world.pause_work(TAKES, Work::Transfers, true);
-    set.gather_at(TAKES);
-    set
+    fixture.world.pause_work(TAKES, Work::Transfers, true);
+    fixture.gather_at(TAKES);
+    fixture
 }
 
-impl Set {
+impl Fixture {
     /// Plans the client's partition for the target, and all others for `host`.
     fn gather_at(&mut self, host: usize) {
         let partitions = self.world.ring.partitions();
@@ -205,7 +215,7 @@ impl Set {
                 node.note_delay(THINK_MS * 1_000);
             }
             let (began_us, request) = (self.world.now_us, self.begin_put(KEY, b"v"));
-            self.until(|set| set.outcomes.contains_key(&request));
+            self.until(|fixture| fixture.outcomes.contains_key(&request));
             assert!(matches!(self.outcomes[&request], Outcome::Written(_)));
             times_ms.push((self.world.now_us - began_us) / 1_000);
             self.pass_ms(THINK_MS);

@@ -12,7 +12,7 @@ use torc_core::protocol::effect::Input;
 use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::rng::Rng;
-use crate::scenarios::fixture::{Set, id};
+use crate::scenarios::fixture::{Fixture, id};
 use crate::world::lifecycle::Death;
 use crate::world::presence::Table;
 
@@ -22,47 +22,50 @@ const STRONG: BucketId = BucketId(1);
 
 /// All hosts use a database at once, for the first time. Later its bucket is dropped.
 pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
-    let mut set = Set::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
+    let mut fixture = Fixture::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
     for host in 0..NODES {
-        assert!(set.world.ring.catalog().named("db.5").is_none(), "not all are upgraded");
-        let known = set.cluster().member(id(host)).expect("it is a member").clone();
+        assert!(
+            fixture.world.ring.catalog().named("db.5").is_none(),
+            "not all are upgraded"
+        );
+        let known = fixture.cluster().member(id(host)).expect("it is a member").clone();
         let (id, features) = (id(host), features::ALL);
         let member = Member { features, ..known };
-        set.decide(|expected| cluster::Command::Describe { expected, id, member });
+        fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
     }
-    set.pass_ms(1_000);
-    let bucket = set.world.ring.catalog().named("db.5").expect("all are upgraded").id;
-    let requests = Vec::from_iter((0..NODES).filter_map(|host| set.world.request(host, to_count(bucket))));
-    set.until(|set| requests.iter().all(|request| set.outcomes.contains_key(request)));
+    fixture.pass_ms(1_000);
+    let bucket = fixture.world.ring.catalog().named("db.5").expect("all are upgraded").id;
+    let requests = Vec::from_iter((0..NODES).filter_map(|host| fixture.world.request(host, to_count(bucket))));
+    fixture.until(|fixture| requests.iter().all(|request| fixture.outcomes.contains_key(request)));
     let mut counts: Vec<i64> = requests
         .iter()
-        .map(|request| count_in(&set.outcomes[request]))
+        .map(|request| count_in(&fixture.outcomes[request]))
         .collect();
     counts.sort_unstable();
     assert_eq!(counts, [1, 2, 3, 4, 5]);
-    assert_eq!(set.cluster().buckets().count(), 2);
+    assert_eq!(fixture.cluster().buckets().count(), 2);
 
-    set.decide(|_| cluster::Command::Drop(bucket));
-    set.pass_ms(1_000);
-    let late = set.world.request(0, to_count(bucket)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&late));
-    let outcome = &set.outcomes[&late];
+    fixture.decide(|_| cluster::Command::Drop(bucket));
+    fixture.pass_ms(1_000);
+    let late = fixture.world.request(0, to_count(bucket)).expect("the host runs");
+    fixture.until(|fixture| fixture.outcomes.contains_key(&late));
+    let outcome = &fixture.outcomes[&late];
     let is_gone = matches!(outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSuchBucket);
     assert!(is_gone, "a dropped bucket is served under its id: {outcome:?}");
-    assert_eq!(set.cluster().buckets().count(), 1);
+    assert_eq!(fixture.cluster().buckets().count(), 1);
 }
 
 /// Tables of several pages change while messages are lost, repeated and late, and while a host restarts.
 pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
-    let mut set = serving(seed);
+    let mut fixture = serving(seed);
     let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
-    (set.world.network.plan.loss, set.world.network.plan.duplicates) = (150, 100);
+    (fixture.world.network.plan.loss, fixture.world.network.plan.duplicates) = (150, 100);
     for round in 0..300_u64 {
         let host = rng.below(NODES as u64) as usize;
         if round == 200 {
-            set.kill(host);
-            set.start(host);
-            set.world.serve_clients(host);
+            fixture.kill(host);
+            fixture.start(host);
+            fixture.world.serve_clients(host);
             tables[host].clear();
         }
         let change = |_| {
@@ -79,71 +82,72 @@ pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
                 None => tables[host].remove(&key),
             };
         }
-        set.world.step(host, Input::Presence(changes));
-        set.pass_ms(rng.below(20));
+        fixture.world.step(host, Input::Presence(changes));
+        fixture.pass_ms(rng.below(20));
     }
-    set.world.network.calm();
-    set.pass_ms(20_000);
-    assert_followed(&set, &tables);
+    fixture.world.network.calm();
+    fixture.pass_ms(20_000);
+    assert_followed(&fixture, &tables);
 
-    set.world.network.cut(0, 1);
+    fixture.world.network.cut(0, 1);
     tables[0].insert("last".into(), "word".into());
-    set.world
+    fixture
+        .world
         .step(0, Input::Presence(vec![("last".into(), Some("word".into()))]));
-    set.pass_ms(5);
-    set.world.network.repair(0, 1);
-    set.pass_ms(6_000);
-    assert_followed(&set, &tables);
+    fixture.pass_ms(5);
+    fixture.world.network.repair(0, 1);
+    fixture.pass_ms(6_000);
+    assert_followed(&fixture, &tables);
 
-    set.kill(0);
+    fixture.kill(0);
     tables[0].clear();
-    assert_followed(&set, &tables);
+    assert_followed(&fixture, &tables);
 }
 
 /// The leader is named by all. It dies, returns, and its successor withdraws.
 pub(crate) fn the_primary_dies(seed: u64) {
-    let mut set = serving(seed);
-    let first = set.world.request(0, to_count(STRONG)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&first));
-    let dead = until_all_name_the_leader(&mut set);
-    set.world.kill(dead, Death::Process, 3_600_000_000);
+    let mut fixture = serving(seed);
+    let first = fixture.world.request(0, to_count(STRONG)).expect("the host runs");
+    fixture.until(|fixture| fixture.outcomes.contains_key(&first));
+    let dead = until_all_name_the_leader(&mut fixture);
+    fixture.world.kill(dead, Death::Process, 3_600_000_000);
     let mut others = (0..NODES).filter(|host| *host != dead);
-    let has_noticed = |set: &Set, host: usize| {
-        let node = set.world.hosts[host].node.as_ref();
+    let has_noticed = |fixture: &Fixture, host: usize| {
+        let node = fixture.world.hosts[host].node.as_ref();
         node.is_some_and(|node| !node.is_reachable(id(dead)))
     };
     let survivor = others.next().expect("there are five");
-    set.until(|set| has_noticed(set, survivor));
-    set.pass_ms(150);
-    let named = set.world.hosts[survivor].told.topology.primary();
+    fixture.until(|fixture| has_noticed(fixture, survivor));
+    fixture.pass_ms(150);
+    let named = fixture.world.hosts[survivor].client_facts.topology.primary();
     assert!(
         named.is_some_and(|named| named.id != id(dead) && named.is_ready),
         "{named:?} is named"
     );
-    let next = until_all_name_the_leader(&mut set);
+    let next = until_all_name_the_leader(&mut fixture);
 
-    set.start(dead);
-    set.world.serve_clients(dead);
+    fixture.start(dead);
+    fixture.world.serve_clients(dead);
     assert_eq!(
-        until_all_name_the_leader(&mut set),
+        until_all_name_the_leader(&mut fixture),
         next,
         "clients were moved for nothing"
     );
-    set.world.step(next, Input::Withdraw);
-    set.pass_ms(50);
-    assert!(primaries(&set).all(|named| named.is_some_and(|named| named != id(next))));
+    fixture.world.step(next, Input::Withdraw);
+    fixture.pass_ms(50);
+    assert!(primaries(&fixture).all(|named| named.is_some_and(|named| named != id(next))));
 }
 
-fn serving(seed: u64) -> Set {
-    let mut set = Set::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
-    (0..NODES).for_each(|host| set.world.serve_clients(host));
-    set.pass_ms(2_000);
-    set
+fn serving(seed: u64) -> Fixture {
+    let mut fixture = Fixture::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
+    (0..NODES).for_each(|host| fixture.world.serve_clients(host));
+    fixture.pass_ms(2_000);
+    fixture
 }
 
 #[track_caller]
-fn assert_followed(set: &Set, tables: &[Table]) {
-    for (at, host) in set
+fn assert_followed(fixture: &Fixture, tables: &[Table]) {
+    for (at, host) in fixture
         .world
         .hosts
         .iter()
@@ -151,7 +155,7 @@ fn assert_followed(set: &Set, tables: &[Table]) {
         .filter(|(_, host)| host.node.is_some())
     {
         for (peer, table) in tables.iter().enumerate().filter(|(peer, _)| *peer != at) {
-            let known = host.told.tables.get(&id(peer)).cloned().unwrap_or_default();
+            let known = host.client_facts.tables.get(&id(peer)).cloned().unwrap_or_default();
             assert!(
                 known == *table,
                 "host {at} has another table of host {peer} than that has"
@@ -160,16 +164,16 @@ fn assert_followed(set: &Set, tables: &[Table]) {
     }
 }
 
-fn primaries(set: &Set) -> impl Iterator<Item = Option<NodeId>> {
-    let running = set.world.hosts.iter().filter(|host| host.node.is_some());
-    running.map(|host| host.told.topology.primary)
+fn primaries(fixture: &Fixture) -> impl Iterator<Item = Option<NodeId>> {
+    let running = fixture.world.hosts.iter().filter(|host| host.node.is_some());
+    running.map(|host| host.client_facts.topology.primary)
 }
 
 #[track_caller]
-fn until_all_name_the_leader(set: &mut Set) -> usize {
-    let leader = |set: &Set| {
+fn until_all_name_the_leader(fixture: &mut Fixture) -> usize {
+    let leader = |fixture: &Fixture| {
         let leads = |host: &usize| {
-            let copy = set.world.hosts[*host]
+            let copy = fixture.world.hosts[*host]
                 .node
                 .as_ref()
                 .and_then(|node| node.groups().pop()?.copy);
@@ -177,8 +181,10 @@ fn until_all_name_the_leader(set: &mut Set) -> usize {
         };
         (0..NODES).find(leads)
     };
-    set.until(|set| leader(set).is_some_and(|leader| primaries(set).all(|named| named == Some(id(leader)))));
-    leader(set).expect("it was waited for")
+    fixture.until(|fixture| {
+        leader(fixture).is_some_and(|leader| primaries(fixture).all(|named| named == Some(id(leader))))
+    });
+    leader(fixture).expect("it was waited for")
 }
 
 fn to_count(bucket: BucketId) -> Command {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use torc_core::model::quorum::QuorumSize;
 
-use crate::scenarios::fixture::Set;
+use crate::scenarios::fixture::Fixture;
 use crate::world::lifecycle::Death;
 
 const HOST: usize = 1;
@@ -23,14 +23,14 @@ pub(crate) fn a_node_restarts_in_every_pass(seed: u64) {
 }
 
 fn assert_passes_end_in_time(seed: u64, restart_every_ms: u64) {
-    let mut set = Set::founded(seed, 3, 3);
-    set.world.hosts[HOST].disk.file_bytes = Some(2 << 30);
+    let mut fixture = Fixture::founded(seed, 3, 3);
+    fixture.world.hosts[HOST].disk.file_bytes = Some(2 << 30);
     let mut passes = BTreeMap::new();
     for ms in (STEP_MS..2 * PERIOD_MS + 5_000).step_by(STEP_MS as usize) {
         if ms % restart_every_ms == 0 {
-            set.world.kill(HOST, Death::Process, DOWN_MS * 1_000);
+            fixture.world.kill(HOST, Death::Process, DOWN_MS * 1_000);
         }
-        if let Some(node) = set.world.hosts[HOST].node.as_mut() {
+        if let Some(node) = fixture.world.hosts[HOST].node.as_mut() {
             node.set_scrub_period_ms(PERIOD_MS);
             node.note_delay(STEP_MS * 1_000);
             let scrub = node.scrub();
@@ -38,8 +38,8 @@ fn assert_passes_end_in_time(seed: u64, restart_every_ms: u64) {
                 passes.extend(scrub.begun.zip(scrub.ended));
             }
         }
-        set.world.request(0, set.to_read(QuorumSize::Quorum));
-        set.pass_ms(STEP_MS);
+        fixture.world.request(0, fixture.to_read(QuorumSize::Quorum));
+        fixture.pass_ms(STEP_MS);
     }
     let times_ms = Vec::from_iter(passes.iter().map(|(begun, ended)| ended.0 - begun.0));
     // A pass that ends early has taken more from the clients than it needed.

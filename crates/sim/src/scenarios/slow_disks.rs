@@ -16,7 +16,7 @@ use torc_core::protocol::work::Work;
 use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::checkers::memory::{self, Bounds};
-use crate::scenarios::fixture::{BUCKET, Set};
+use crate::scenarios::fixture::{BUCKET, Fixture};
 use crate::world::disk::SyncMode;
 
 const BACKLOG_BYTES: usize = 128 << 10;
@@ -45,25 +45,25 @@ const SLOW_SYNC_US: u64 = 3_000_000;
 
 /// It falls behind, no client notices, and anti-entropy makes it complete.
 pub(crate) fn one_replica_of_three_is_slow(seed: u64) {
-    let mut set = small_set(seed, 3, 3, Conflict::Lww);
+    let mut fixture = small_set(seed, 3, 3, Conflict::Lww);
     // As with syncs just under the limit, the store does not say that it is slow. The node has to find that out.
-    set.world.hosts[2].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
-    let outcomes = set.flood(5, |set, at| (at % 3, set.to_put(at, growing(at), Quorum)));
+    fixture.world.hosts[2].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    let outcomes = fixture.flood(5, |fixture, at| (at % 3, fixture.to_put(at, growing(at), Quorum)));
     assert_all_written(&outcomes);
     assert!(
-        (0..PUTS).any(|key| !set.has(2, key)),
+        (0..PUTS).any(|key| !fixture.has(2, key)),
         "the slow replica has missed nothing"
     );
-    set.world.heal(2);
-    (0..3).for_each(|host| set.world.pause_work(host, Work::AntiEntropy, false));
-    set.until(|set| (0..PUTS).all(|key| set.has(2, key)));
+    fixture.world.heal(2);
+    (0..3).for_each(|host| fixture.world.pause_work(host, Work::AntiEntropy, false));
+    fixture.until(|fixture| (0..PUTS).all(|key| fixture.has(2, key)));
 }
 
 /// Clients wait or are told `busy`, and then nothing was written.
 pub(crate) fn the_only_replica_is_slow(seed: u64) {
-    let mut set = small_set(seed, 1, 1, Conflict::Lww);
-    set.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
-    let outcomes = set.flood(5, |set, at| (0, set.to_put(at, growing(at), One)));
+    let mut fixture = small_set(seed, 1, 1, Conflict::Lww);
+    fixture.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
+    let outcomes = fixture.flood(5, |fixture, at| (0, fixture.to_put(at, growing(at), One)));
     let mut refused = 0;
     for (key, outcome) in outcomes.iter().enumerate() {
         if let Outcome::Failed(failure) = outcome {
@@ -71,7 +71,11 @@ pub(crate) fn the_only_replica_is_slow(seed: u64) {
             assert!(is_busy, "{failure:?}");
             refused += 1;
         }
-        assert_eq!(set.has(0, key), matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+        assert_eq!(
+            fixture.has(0, key),
+            matches!(outcome, Outcome::Written(_)),
+            "{outcome:?}"
+        );
     }
     assert!(refused > 0 && refused < PUTS, "{refused} were refused");
 }
@@ -80,38 +84,40 @@ pub(crate) fn the_only_replica_is_slow(seed: u64) {
 /// loaded.
 pub(crate) fn short_puts_make_long_records(seed: u64) {
     const KEYS: usize = 50;
-    let mut set = small_set(seed, 1, 1, Conflict::Siblings);
+    let mut fixture = small_set(seed, 1, 1, Conflict::Siblings);
     for key in 0..KEYS {
-        let outcome = set.ask(0, set.to_put(key, 50_000, One), &[]);
+        let outcome = fixture.ask(0, fixture.to_put(key, 50_000, One), &[]);
         assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
     }
-    set.world.hosts[0].disk.mode = SyncMode::Slow(5_000);
-    assert_all_written(&set.flood(0, |set, at| (0, set.to_put(at % KEYS, 1, One))));
+    fixture.world.hosts[0].disk.mode = SyncMode::Slow(5_000);
+    assert_all_written(&fixture.flood(0, |fixture, at| (0, fixture.to_put(at % KEYS, 1, One))));
 }
 
 /// A replica is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
 pub(crate) fn the_fallback_is_slow(seed: u64) {
-    let mut set = small_set(seed, 4, 3, Conflict::Lww);
-    set.is_strict = false;
-    let replicas: Vec<usize> = set
+    let mut fixture = small_set(seed, 4, 3, Conflict::Lww);
+    fixture.is_strict = false;
+    let replicas: Vec<usize> = fixture
         .part()
         .replicas
         .iter()
-        .map(|replica| set.world.index_of(*replica))
+        .map(|replica| fixture.world.index_of(*replica))
         .collect();
     let fallback = (0..4).find(|host| !replicas.contains(host)).expect("one is no replica");
-    set.kill(replicas[2]);
-    set.world.hosts[fallback].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
-    assert_all_written(&set.flood(5, |set, at| (replicas[0], set.to_put(at % 4, growing(at), Quorum))));
-    assert!(set.world.hosts[fallback].disk.hints() > 0);
+    fixture.kill(replicas[2]);
+    fixture.world.hosts[fallback].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    assert_all_written(&fixture.flood(5, |fixture, at| {
+        (replicas[0], fixture.to_put(at % 4, growing(at), Quorum))
+    }));
+    assert!(fixture.world.hosts[fallback].disk.hints() > 0);
 }
 
 /// All nodes stamp at once, and each of them is full for a moment. Every write needs them all.
-pub(crate) fn a_burst_meets_sound_disks(seed: u64) {
-    let mut set = small_set(seed, 5, 5, Conflict::Lww);
-    set.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
-    assert_all_written(&set.flood(0, |set, at| (at % 5, set.to_put(at, growing(at), All))));
-    let node = set.world.hosts[0].node.as_ref().expect("it runs");
+pub(crate) fn a_burst_meets_healthy_disks(seed: u64) {
+    let mut fixture = small_set(seed, 5, 5, Conflict::Lww);
+    fixture.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
+    assert_all_written(&fixture.flood(0, |fixture, at| (at % 5, fixture.to_put(at, growing(at), All))));
+    let node = fixture.world.hosts[0].node.as_ref().expect("it runs");
     assert!(node.stats().merges_refused > 0, "no replica was ever full");
 }
 
@@ -136,23 +142,23 @@ pub(crate) fn a_slow_follower_loses_the_log_again_and_again(seed: u64) {
 
 /// Syncs and writes are `slowness` times slower than usual.
 fn flood_beside_a_slow_follower(seed: u64, of_leader: Budget, slowness: u64) {
-    let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
-    let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&first));
-    set.pass_ms(3_000);
-    let copy = |set: &Set, host: usize| set.world.hosts[host].node.as_ref()?.groups().pop()?.copy;
-    let leads = |host: &usize| copy(&set, *host).is_some_and(|copy| copy.is_leading);
+    let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
+    let first = fixture.world.request(0, fixture.to_set(0, 1)).expect("the host runs");
+    fixture.until(|fixture| fixture.outcomes.contains_key(&first));
+    fixture.pass_ms(3_000);
+    let copy = |fixture: &Fixture, host: usize| fixture.world.hosts[host].node.as_ref()?.groups().pop()?.copy;
+    let leads = |host: &usize| copy(&fixture, *host).is_some_and(|copy| copy.is_leading);
     let leader = (0..3).find(leads).expect("the group has a leader");
     let slow = (leader + 1) % 3;
     // The leader has a wide window: the follower has to protect itself.
     for (host, budget) in [(leader, of_leader), (slow, Budget::of(4 * BACKLOG_BYTES as u64))] {
-        let node = set.world.hosts[host].node.as_mut().expect("it runs");
+        let node = fixture.world.hosts[host].node.as_mut().expect("it runs");
         node.set_group_budget(budget);
     }
-    set.world.hosts[slow].disk.mode = SyncMode::Slow(slowness * SLOW_SYNC_US);
-    set.watched = Some(slow);
-    for outcome in set.flood(slowness * 5, |set, at| {
-        (leader, set.to_set(at % 20, FOLLOWER_SCALE * growing(at)))
+    fixture.world.hosts[slow].disk.mode = SyncMode::Slow(slowness * SLOW_SYNC_US);
+    fixture.watched = Some(slow);
+    for outcome in fixture.flood(slowness * 5, |fixture, at| {
+        (leader, fixture.to_set(at % 20, FOLLOWER_SCALE * growing(at)))
     }) {
         let Outcome::Replies(replies, _) = &outcome else {
             panic!("a write failed although a majority was sound: {outcome:?}")
@@ -160,21 +166,21 @@ fn flood_beside_a_slow_follower(seed: u64, of_leader: Budget, slowness: u64) {
         let replies = replies.decode().expect("replies can be decoded");
         assert!(!matches!(replies[0], Reply::Error(_)), "{replies:?}");
     }
-    set.world.heal(slow);
-    let committed = copy(&set, leader).expect("it is a member").committed;
-    set.until(|set| copy(set, slow).is_some_and(|copy| copy.is_caught_up && copy.stored >= committed));
+    fixture.world.heal(slow);
+    let committed = copy(&fixture, leader).expect("it is a member").committed;
+    fixture.until(|fixture| copy(fixture, slow).is_some_and(|copy| copy.is_caught_up && copy.stored >= committed));
 }
 
-fn small_set(seed: u64, nodes: usize, n: u8, conflict: Conflict) -> Set {
+fn small_set(seed: u64, nodes: usize, n: u8, conflict: Conflict) -> Fixture {
     let bucket = Bucket {
         n,
         ..Bucket::available(BucketId(1), BUCKET, conflict)
     };
-    let mut set = Set::with_bucket(seed, nodes, bucket);
-    for node in set.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
+    let mut fixture = Fixture::with_bucket(seed, nodes, bucket);
+    for node in fixture.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
         node.set_backlog_bytes_max(BACKLOG_BYTES);
     }
-    set
+    fixture
 }
 
 fn growing(at: usize) -> usize {
@@ -187,7 +193,7 @@ fn assert_all_written(outcomes: &[Outcome]) {
     assert_eq!(failed, None, "a write failed although its quorum was sound");
 }
 
-impl Set {
+impl Fixture {
     pub(super) fn to_put(&self, key: usize, bytes: usize, w: QuorumSize) -> Command {
         let (bucket, key, sort) = (self.bucket, key.to_string().into(), Bytes::new());
         Command::Put(Put {

@@ -10,12 +10,12 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::fixture::{Set, id};
+use crate::scenarios::fixture::{Fixture, id};
 
 pub(super) const STRONG: BucketId = BucketId(1);
 pub(super) const NODES: usize = 5;
 
-impl Set {
+impl Fixture {
     /// The bucket has one group, with `n` replicas.
     pub(super) fn with_split_bucket(seed: u64, n: u8) -> Self {
         let bucket = Bucket {
@@ -23,15 +23,19 @@ impl Set {
             n,
             ..Bucket::consistent(STRONG, "strong")
         };
-        let mut set = Self::with_partitions(seed, NODES, bucket, 16);
+        let mut fixture = Self::with_partitions(seed, NODES, bucket, 16);
         for id in (0..NODES).map(id) {
             let member = Member {
                 features: features::ALL,
-                ..set.cluster().member(id).expect("it has founded the cluster").clone()
+                ..fixture
+                    .cluster()
+                    .member(id)
+                    .expect("it has founded the cluster")
+                    .clone()
             };
-            set.decide(|expected| cluster::Command::Describe { expected, id, member });
+            fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
         }
-        set
+        fixture
     }
 
     /// Each group's leader with its view, in the order of their slots.
@@ -78,7 +82,7 @@ impl Set {
     #[track_caller]
     pub(super) fn run_line(&mut self, host: usize, line: &str) -> Reply {
         let request = self.send_line(host, line);
-        self.until(|set| set.outcomes.contains_key(&request));
+        self.until(|fixture| fixture.outcomes.contains_key(&request));
         self.reply_to(request).expect("the group serves")
     }
 }

@@ -7,7 +7,7 @@ use torc_core::model::command::Options;
 use torc_redis::Reply;
 use torc_txn::slots::SLOTS;
 
-use crate::scenarios::fixture::Set;
+use crate::scenarios::fixture::Fixture;
 
 const STRONG: BucketId = BucketId(1);
 /// Its slot is in the upper half.
@@ -19,29 +19,33 @@ pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
         groups: 1,
         ..Bucket::consistent(STRONG, "strong")
     };
-    let mut set = Set::with_partitions(seed, 5, bucket, 16);
+    let mut fixture = Fixture::with_partitions(seed, 5, bucket, 16);
     assert_eq!(
-        set.call(0, STRONG, &[b"INCR", KEY], Options::default()),
+        fixture.call(0, STRONG, &[b"INCR", KEY], Options::default()),
         Some(Reply::Integer(1))
     );
     let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
-    set.decide(|_| cluster::Command::Split { group, first });
-    let (_, child, _) = set.cluster().splits().next().expect("a split takes longer than that");
+    fixture.decide(|_| cluster::Command::Split { group, first });
+    let (_, child, _) = fixture
+        .cluster()
+        .splits()
+        .next()
+        .expect("a split takes longer than that");
 
-    let first_replica = |set: &Set| {
-        let nodes = set.world.hosts.iter().filter_map(|host| host.node.as_ref());
+    let first_replica = |fixture: &Fixture| {
+        let nodes = fixture.world.hosts.iter().filter_map(|host| host.node.as_ref());
         let mut views = nodes.flat_map(|node| node.groups());
         let serving = views.find(|view| view.id == child && view.bytes.is_some())?;
         Some(serving.replicas[0])
     };
-    set.until(|set| first_replica(set).is_some());
-    let avoided = Vec::from_iter(first_replica(&set));
-    set.propose(|_| cluster::Command::ReassignSplit { child, avoided });
+    fixture.until(|fixture| first_replica(fixture).is_some());
+    let avoided = Vec::from_iter(first_replica(&fixture));
+    fixture.propose(|_| cluster::Command::ReassignSplit { child, avoided });
 
-    set.pass_ms(5_000);
+    fixture.pass_ms(5_000);
     assert_eq!(
-        set.call(0, STRONG, &[b"INCR", KEY], Options::default()),
+        fixture.call(0, STRONG, &[b"INCR", KEY], Options::default()),
         Some(Reply::Integer(2))
     );
-    assert_eq!(set.cluster().splits().count(), 0, "the split has ended");
+    assert_eq!(fixture.cluster().splits().count(), 0, "the split has ended");
 }

@@ -9,20 +9,22 @@ use torc_redis::{JobBuilder, RedisReplies, Reply};
 use torc_txn::slots::SLOTS;
 
 use crate::rng::Rng;
-use crate::scenarios::fixture::Set;
+use crate::scenarios::fixture::Fixture;
 use crate::scenarios::split_bucket::STRONG;
 
 /// The key's slot is in the upper half. Members 0 and 3,000 are trimmed and added again, so that each of the sweep's
 /// two ways meets one.
 pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
-    let mut set = Set::with_split_bucket(seed, 3);
+    let mut fixture = Fixture::with_split_bucket(seed, 3);
     for start in (0..4_000).step_by(500) {
         let pairs = String::from_iter((start..start + 500).map(|number| format!(" {number} {number}")));
-        assert_eq!(run(&mut set, &[&format!("ZADD foo{pairs}")]), [Reply::Integer(500)]);
+        assert_eq!(run(&mut fixture, &[&format!("ZADD foo{pairs}")]), [Reply::Integer(500)]);
     }
     // Right after so many writes, one piece of the sweep would be enough.
-    set.pass_ms(1_000);
-    let bytes_before = group_of_key(&set).and_then(|group| group.bytes).expect("it is counted");
+    fixture.pass_ms(1_000);
+    let bytes_before = group_of_key(&fixture)
+        .and_then(|group| group.bytes)
+        .expect("it is counted");
 
     let trims = [
         "ZREMRANGEBYRANK foo 0 99",
@@ -31,33 +33,33 @@ pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
         "ZSCORE foo 1",
     ];
     let counts = [100, 3_000, 2].map(Reply::Integer);
-    assert_eq!(run(&mut set, &trims), [&counts[..], &[Reply::Nil]].concat());
+    assert_eq!(run(&mut fixture, &trims), [&counts[..], &[Reply::Nil]].concat());
     let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
-    set.decide(|_| cluster::Command::Split { group, first });
-    set.pass_ms(Rng::new(seed, 1).below(500));
-    set.until(|set| group_of_key(set).is_some());
-    let leader = group_of_key(&set).and_then(|group| group.leader);
-    let leader = set.world.index_of(leader.expect("it leads"));
-    set.kill(leader);
-    set.start(leader);
+    fixture.decide(|_| cluster::Command::Split { group, first });
+    fixture.pass_ms(Rng::new(seed, 1).below(500));
+    fixture.until(|fixture| group_of_key(fixture).is_some());
+    let leader = group_of_key(&fixture).and_then(|group| group.leader);
+    let leader = fixture.world.index_of(leader.expect("it leads"));
+    fixture.kill(leader);
+    fixture.start(leader);
 
-    set.until(|set| set.cluster().splits().count() == 0);
-    set.until(|set| group_of_key(set).is_some_and(|group| group.bytes < Some(bytes_before / 3)));
-    set.pass_ms(2_000);
+    fixture.until(|fixture| fixture.cluster().splits().count() == 0);
+    fixture.until(|fixture| group_of_key(fixture).is_some_and(|group| group.bytes < Some(bytes_before / 3)));
+    fixture.pass_ms(2_000);
     let reads = ["ZCARD foo", "ZRANK foo 0", "ZRANK foo 3000", "ZRANK foo 3001"];
     let counts = [902, 0, 901].map(Reply::Integer);
-    assert_eq!(run(&mut set, &reads), [&counts[..], &[Reply::Nil]].concat());
+    assert_eq!(run(&mut fixture, &reads), [&counts[..], &[Reply::Nil]].concat());
 }
 
 /// As its leader sees it, once that knows its size.
-fn group_of_key(set: &Set) -> Option<GroupView> {
-    let nodes = set.world.hosts.iter().filter_map(|host| host.node.as_ref());
+fn group_of_key(fixture: &Fixture) -> Option<GroupView> {
+    let nodes = fixture.world.hosts.iter().filter_map(|host| host.node.as_ref());
     let mut views = nodes.flat_map(|node| node.groups());
     views.find(|view| view.bytes.is_some() && view.slots.is_some_and(|slots| slots.end == SLOTS))
 }
 
 /// The replies of a transaction.
-fn run(set: &mut Set, commands: &[&str]) -> Vec<Reply> {
+fn run(fixture: &mut Fixture, commands: &[&str]) -> Vec<Reply> {
     let mut job = JobBuilder::transaction(&[]);
     for command in commands {
         job.push(Vec::from_iter(command.split(' ')));
@@ -68,9 +70,9 @@ fn run(set: &mut Set, commands: &[&str]) -> Vec<Reply> {
         wait_ms: 0,
         options: Options::default(),
     };
-    let request = set.world.request(0, Command::Call(call)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&request));
-    match &set.outcomes[&request] {
+    let request = fixture.world.request(0, Command::Call(call)).expect("the host runs");
+    fixture.until(|fixture| fixture.outcomes.contains_key(&request));
+    match &fixture.outcomes[&request] {
         Outcome::Replies(replies, _) if let Some([Reply::Array(replies)]) = replies.decode().as_deref() => {
             replies.clone()
         }

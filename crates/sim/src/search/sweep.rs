@@ -7,8 +7,8 @@ use std::thread;
 use crate::report::Report;
 use crate::run::run;
 
-/// Runs `count` seeds from `first` on, hands each report to `look` as it comes, and stops early if that says so.
-pub fn sweep(first: u64, count: u64, mut look: impl FnMut(Report) -> bool) {
+/// Runs `count` seeds from `first` on, hands each report to `on_report` as it comes, and stops early if that says so.
+pub fn sweep(first: u64, count: u64, mut on_report: impl FnMut(Report) -> bool) {
     let next = AtomicU64::new(first);
     let is_over = AtomicBool::new(false);
     let (sender, reports) = mpsc::channel();
@@ -28,7 +28,7 @@ pub fn sweep(first: u64, count: u64, mut look: impl FnMut(Report) -> bool) {
         }
         drop(sender);
         for report in reports {
-            if !look(report) {
+            if !on_report(report) {
                 is_over.store(true, Ordering::Relaxed);
             }
         }

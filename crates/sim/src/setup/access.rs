@@ -16,16 +16,16 @@ pub struct AccessPlan {
     /// The longest time between two actions of the operator, in microseconds.
     pub gap_us_max: u64,
     /// Nodes go back to plain links at any time, also while the cluster is being secured.
-    pub returns_late: bool,
+    pub has_late_downgrades: bool,
 }
 
 impl Setup {
-    pub(crate) fn make_about_access(&mut self) {
+    pub(crate) fn make_access(&mut self) {
         use FaultKind as F;
         let mut rng = Rng::new(self.seed, STREAM);
         self.access = Some(AccessPlan {
             gap_us_max: rng.pick(&[100_000, 300_000, 600_000]),
-            returns_late: self.kind == RunKind::AccessWithDowngrades,
+            has_late_downgrades: self.kind == RunKind::AccessWithDowngrades,
         });
         (self.nodes, self.dcs, self.partitions) = (rng.pick(&[3, 4, 4, 5, 6]), 1, 1);
         let bucket = |(id, name)| Bucket::available(BucketId(id), name, Conflict::Siblings);

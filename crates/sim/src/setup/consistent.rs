@@ -133,7 +133,7 @@ impl Setup {
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
         }
         if self.faults.is_empty() {
-            return self.offer_what_can_be_served();
+            return self.limit_load_to_capacity();
         }
         plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
         if matches!(self.kind, RunKind::Split | RunKind::Pipelines) && rng.percent(4) {
@@ -146,7 +146,7 @@ impl Setup {
     /// Without faults every call must be served in time, and transactions that share a key take turns. Each holds its
     /// locks for several round trips, for more with short pages, and with a small backlog for a snapshot transfer. So a
     /// run has either all that and few clients, or many clients and short turns.
-    fn offer_what_can_be_served(&mut self) {
+    fn limit_load_to_capacity(&mut self) {
         let has_few_clients = self.seed % 4 < 2;
         let plan = self.group.as_mut().expect("it was just drawn");
         if has_few_clients {
@@ -241,7 +241,7 @@ fn draw_ring(has_losses: bool, rng: &mut Rng) -> RingPlan {
     RingPlan {
         gap_us: rng.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),
         late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
-        is_all: false,
+        is_only_disturbance: false,
         actions,
         spares: if changes { rng.pick(&[1, 1, 2]) } else { 0 },
     }

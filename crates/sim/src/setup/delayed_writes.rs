@@ -40,14 +40,14 @@ impl Setup {
     fn queue_writes(&mut self) {
         self.leave_out_faults(4, 2, QuorumSize::All);
         self.disk.queue_us_max = 200_000;
-        self.compares_late = true;
+        self.pauses_anti_entropy = true;
         self.hostile_us = 40_000_000;
         self.load.think_us_max = 20_000;
         self.tombstone_gc = None;
         self.ring = Some(RingPlan {
             gap_us: (500_000, 2_000_000),
             late_us_max: 1_000_000,
-            is_all: false,
+            is_only_disturbance: false,
             actions: vec![Action::Move],
             spares: 0,
         });
@@ -76,7 +76,7 @@ impl Setup {
     fn leave_out_faults(&mut self, nodes: usize, n: u8, w: QuorumSize) {
         (self.nodes, self.restored, self.victim) = (nodes, 0, None);
         self.faults.clear();
-        self.has_leavers = false;
+        self.has_abandoned_keys = false;
         self.contexts = ContextLimits::default();
         self.running_max = RUNNING_MAX_DEFAULT;
         (self.network.loss, self.network.tail, self.network.delay_us) = (0, 0, (50, 1_000));

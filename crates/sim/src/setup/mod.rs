@@ -29,7 +29,7 @@ const CLEARS_STREAM: u64 = 272;
 const FAILING_READS_STREAM: u64 = 15;
 const READS_FIRST_STREAM: u64 = 72;
 const DATA_CENTRES_STREAM: u64 = 18;
-const LEAVERS_STREAM: u64 = 49;
+const ABANDONED_KEYS_STREAM: u64 = 49;
 const REST_STREAM: u64 = 22;
 /// In some runs most records are too long to be sent unasked.
 const BUDGET_STREAM: u64 = 1_616;
@@ -70,7 +70,7 @@ pub enum FaultKind {
     /// Free space is under the watermark.
     DiskFull,
     /// A node of another cluster answers at a host's address, and acknowledges every write.
-    Stranger,
+    ForeignNode,
 }
 
 /// How messages travel.
@@ -169,7 +169,7 @@ pub struct Setup {
     pub drift_ppm_max: u64,
     pub load: LoadPlan,
     /// Some clients repeat what they put at other nodes, delete it and leave the key alone for ever.
-    pub has_leavers: bool,
+    pub has_abandoned_keys: bool,
     /// Requests that a node runs at a time; fewer than there are clients in some runs.
     pub running_max: usize,
     /// Bytes of other nodes' writes that may wait for a disk.
@@ -198,7 +198,7 @@ pub struct Setup {
     /// The run is about securing a cluster, and its users.
     pub access: Option<AccessPlan>,
     /// Anti-entropy is paused while clients work.
-    pub compares_late: bool,
+    pub pauses_anti_entropy: bool,
     /// What contexts may hold: in some runs so little that they are pruned and folded.
     pub contexts: ContextLimits,
 }
@@ -219,8 +219,8 @@ impl Setup {
         if !faults.is_empty() && Rng::new(seed, FAILING_READS_STREAM).percent(20) {
             faults.push(FaultKind::FailingReads);
         }
-        let has_leavers = nodes > 1 && !faults.is_empty() && Rng::new(seed, LEAVERS_STREAM).percent(30);
-        if has_leavers {
+        let has_abandoned_keys = nodes > 1 && !faults.is_empty() && Rng::new(seed, ABANDONED_KEYS_STREAM).percent(30);
+        if has_abandoned_keys {
             // What they are about: a replica that stamps and that nobody hears.
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
@@ -278,7 +278,7 @@ impl Setup {
                 clears: clears.pick(&[0, 0, 2, 8]),
                 reads_first: Rng::new(seed, READS_FIRST_STREAM).pick(&[0, 0, 0, 20, 60]),
             },
-            has_leavers,
+            has_abandoned_keys,
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             running_max: overload.pick(&[RUNNING_MAX_DEFAULT, RUNNING_MAX_DEFAULT, 4, 2, 1]),
             short_answer_bytes: Rng::new(seed, BUDGET_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
@@ -301,11 +301,11 @@ impl Setup {
             ring: None,
             group: None,
             access: None,
-            compares_late: false,
+            pauses_anti_entropy: false,
             contexts,
         };
         if kind.is_about_access() {
-            setup.make_about_access();
+            setup.make_access();
             return setup;
         }
         if kind.is_consistent() {
@@ -390,7 +390,7 @@ fn draw_faults(rng: &mut Rng) -> Vec<FaultKind> {
     let process = [F::Crash, F::CleanStop, F::PowerLoss];
     let damage = [F::Wipe, F::Restore, F::BitFlip];
     let disk = [F::LyingSync, F::FailingSync, F::SlowSync, F::DiskFull];
-    let odd = [F::ClockJump, F::Stranger];
+    let odd = [F::ClockJump, F::ForeignNode];
     let mut faults = Vec::new();
     if rng.percent(12) {
         return faults;

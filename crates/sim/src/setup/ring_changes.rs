@@ -46,7 +46,7 @@ pub struct RingPlan {
     /// The cluster group's messages reach some hosts up to so much later, in microseconds.
     pub late_us_max: u64,
     /// Nothing else goes wrong: updates must be answered as by one server, whichever replica is primary.
-    pub is_all: bool,
+    pub is_only_disturbance: bool,
     /// What is drawn from.
     pub actions: Vec<Action>,
     /// Hosts that may join.
@@ -73,7 +73,7 @@ impl Setup {
         self.ring = Some(RingPlan {
             gap_us: rng.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
             late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
-            is_all: false,
+            is_only_disturbance: false,
             actions,
             spares,
         });
@@ -132,7 +132,7 @@ impl Setup {
     /// Many writes miss a replica, and little repairs that: a move that reads too few replicas finds nothing to cover
     /// up for it.
     fn let_copies_differ(&mut self) {
-        self.compares_late = true;
+        self.pauses_anti_entropy = true;
         self.network.loss = 100;
         self.load.keys = 24;
         self.load.strict = 100;
@@ -145,7 +145,7 @@ impl Setup {
         self.ring = Some(RingPlan {
             gap_us: (500_000, 2_000_000),
             late_us_max,
-            is_all: true,
+            is_only_disturbance: true,
             actions: if moves {
                 vec![Action::Move, Action::Move, Action::Move, Action::Reorder, Action::Abort]
             } else {
@@ -158,7 +158,7 @@ impl Setup {
         self.restored = 0;
         self.faults.clear();
         self.victim = None;
-        self.has_leavers = false;
+        self.has_abandoned_keys = false;
         self.tombstone_gc = None;
         self.contexts = ContextLimits::default();
         self.skew_ms_max = 0;
@@ -195,7 +195,7 @@ impl Setup {
     /// The ring changes, and nothing else goes wrong.
     #[must_use]
     pub(crate) fn is_about_the_ring(&self) -> bool {
-        self.ring.as_ref().is_some_and(|plan| plan.is_all)
+        self.ring.as_ref().is_some_and(|plan| plan.is_only_disturbance)
     }
 
     /// True if the members or the replication factor change. Then the leader's planner makes plans.

@@ -9,7 +9,7 @@ use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
 use crate::history::History;
-use crate::history::puts::{Fate, PutId, PutTrace};
+use crate::history::puts::{PutHistory, PutId, WriteFate};
 use crate::history::reads::value_of;
 use crate::rng::Rng;
 use crate::workloads::closed_loop::ClosedLoop;
@@ -21,21 +21,21 @@ const STREAM: u64 = 21;
 const CLIENTS: usize = 3;
 /// Short: a repeat finds the network as the first found it.
 const TIMEOUT_MS: u64 = 300;
-const PATIENCE_US: u64 = 300_000;
+const GIVE_UP_AFTER_US: u64 = 300_000;
 /// A client that was refused this often goes on to the next key.
 const ATTEMPTS_MAX: u32 = 8;
 /// Every key is read at the end.
 const KEYS_MAX: usize = 24;
 
 #[derive(Debug)]
-struct Busy {
+struct InFlight {
     host: usize,
     sent_us: u64,
 }
 
 /// What a client does with its key.
 #[derive(Clone, Copy, Debug, Default)]
-enum Doing {
+enum Phase {
     /// Nothing: it has left its last key, if it had one.
     #[default]
     Left,
@@ -48,28 +48,28 @@ enum Doing {
 }
 
 #[derive(Debug)]
-pub(crate) struct Leavers {
+pub(crate) struct AbandonedKeys {
     /// By client.
-    doing: Vec<Doing>,
-    closed_loop: ClosedLoop<Busy>,
+    phases: Vec<Phase>,
+    closed_loop: ClosedLoop<InFlight>,
     keys: usize,
     rng: Rng,
     until_us: u64,
 }
 
-impl Leavers {
+impl AbandonedKeys {
     /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
-        let count = if world.setup.has_leavers { CLIENTS } else { 0 };
-        let mut closed_loop = ClosedLoop::new(count, Alarm::Leaver);
+        let count = if world.setup.has_abandoned_keys { CLIENTS } else { 0 };
+        let mut closed_loop = ClosedLoop::new(count, Alarm::AbandonedKeys);
         for client in 0..count {
             let at = 400_000 + rng.below(1_000_000);
             closed_loop.wake_at(client, at, world);
         }
         Self {
-            doing: vec![Doing::default(); count],
+            phases: vec![Phase::default(); count],
             closed_loop,
             keys: 0,
             rng,
@@ -94,9 +94,9 @@ impl Leavers {
         if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.closed_loop.take(client) {
-            bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world)?;
-            self.on_failed(client, Fate::Unknown, history, world);
+        if let Some(in_flight) = self.closed_loop.take(client) {
+            bounds::check_time(in_flight.host, in_flight.sent_us, TIMEOUT_MS, world)?;
+            self.on_failed(client, WriteFate::Unknown, history, world);
         } else if world.now_us < self.until_us {
             self.ask(client, history, world);
         }
@@ -107,7 +107,7 @@ impl Leavers {
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.closed_loop.client_of(request) {
             self.closed_loop.take(client);
-            self.on_failed(client, Fate::Unknown, history, world);
+            self.on_failed(client, WriteFate::Unknown, history, world);
         }
     }
 
@@ -120,14 +120,14 @@ impl Leavers {
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
         let client = self.closed_loop.client_of(request)?;
-        let busy = self.closed_loop.take(client)?;
-        let in_time = bounds::check_time(busy.host, busy.sent_us, TIMEOUT_MS, world);
+        let in_flight = self.closed_loop.take(client)?;
+        let in_time = bounds::check_time(in_flight.host, in_flight.sent_us, TIMEOUT_MS, world);
         Some(in_time.and_then(|()| match outcome {
-            Outcome::Written(written) => self.on_written(client, busy.host, &written.context, history, world),
+            Outcome::Written(written) => self.on_written(client, in_flight.host, &written.context, history, world),
             Outcome::Failed(failure) => {
                 let fate = match failure.certainty {
-                    Certainty::NotApplied => Fate::NotApplied,
-                    Certainty::Unknown => Fate::Unknown,
+                    Certainty::NotApplied => WriteFate::NotApplied,
+                    Certainty::Unknown => WriteFate::Unknown,
                 };
                 self.on_failed(client, fate, history, world);
                 Ok(())
@@ -144,33 +144,33 @@ impl Leavers {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        let doing = self.doing[client];
-        let Some(id) = put_of(doing) else { return Ok(()) };
-        history.end(id, Fate::Acknowledged, Some(answer.clone()), world);
+        let phase = self.phases[client];
+        let Some(id) = put_of(phase) else { return Ok(()) };
+        history.end(id, WriteFate::Acknowledged, Some(answer.clone()), world);
         acknowledged::check(history, id, host, None, world)?;
         request_ids::check_answers(history, id)?;
-        self.doing[client] = match doing {
-            Doing::Put(id) => {
-                let delete = history.begin(PutTrace {
+        self.phases[client] = match phase {
+            Phase::Put(id) => {
+                let delete = history.begin(PutHistory {
                     is_delete: true,
                     saw: vec![id],
                     sent: Some(answer.clone()),
                     ..self.draw_put(history.puts[id].key, history, world)
                 });
-                Doing::Delete(delete, id)
+                Phase::Delete(delete, id)
             }
-            Doing::Delete(_, id) if self.rng.percent(30) => Doing::Repeat(id),
-            Doing::Left | Doing::Delete(..) | Doing::Repeat(_) => Doing::Left,
+            Phase::Delete(_, id) if self.rng.percent(30) => Phase::Repeat(id),
+            Phase::Left | Phase::Delete(..) | Phase::Repeat(_) => Phase::Left,
         };
         self.rest(client, world);
         Ok(())
     }
 
-    fn on_failed(&mut self, client: usize, fate: Fate, history: &mut History, world: &mut World) {
-        if let Some(id) = put_of(self.doing[client]) {
+    fn on_failed(&mut self, client: usize, fate: WriteFate, history: &mut History, world: &mut World) {
+        if let Some(id) = put_of(self.phases[client]) {
             history.end(id, fate, None, world);
             if history.puts[id].attempts >= ATTEMPTS_MAX {
-                self.doing[client] = Doing::Left;
+                self.phases[client] = Phase::Left;
             }
         }
         self.rest(client, world);
@@ -183,7 +183,7 @@ impl Leavers {
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
-        let Some(id) = put_of(self.doing[client]).or_else(|| self.begin(client, history, world)) else {
+        let Some(id) = put_of(self.phases[client]).or_else(|| self.begin(client, history, world)) else {
             return;
         };
         let host = self.rng.index(world.hosts.len());
@@ -194,13 +194,13 @@ impl Leavers {
         };
         let put = &mut history.puts[id];
         put.attempts += 1;
-        if put.fate != Fate::Acknowledged {
-            put.fate = Fate::Pending;
+        if put.fate != WriteFate::Acknowledged {
+            put.fate = WriteFate::Pending;
         }
         self.closed_loop
-            .note_sent(client, Some(request), Busy { host, sent_us });
+            .note_sent(client, Some(request), InFlight { host, sent_us });
         self.closed_loop
-            .wake_at(client, sent_us + TIMEOUT_MS * 1_000 + PATIENCE_US, world);
+            .wake_at(client, sent_us + TIMEOUT_MS * 1_000 + GIVE_UP_AFTER_US, world);
     }
 
     /// Goes on to the next key, if there is one.
@@ -213,29 +213,29 @@ impl Leavers {
         self.keys += 1;
         let put = self.draw_put(key, history, world);
         let id = history.begin(put);
-        self.doing[client] = Doing::Put(id);
+        self.phases[client] = Phase::Put(id);
         Some(id)
     }
 
     /// A put or delete that may be repeated, not sent yet.
-    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutTrace {
+    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutHistory {
         let size = history.keys[key].bucket.w;
-        PutTrace {
+        PutHistory {
             attempts: 0,
-            fate: Fate::NotApplied,
+            fate: WriteFate::NotApplied,
             request: Some(format!("left-{}", history.puts.len())),
             w: history.keys[key].answers(size, None, world.setup.dcs),
             size,
             strict: self.rng.percent(world.setup.load.strict),
-            ..PutTrace::new(key, world.now_us)
+            ..PutHistory::new(key, world.now_us)
         }
     }
 }
 
-fn put_of(doing: Doing) -> Option<PutId> {
-    match doing {
-        Doing::Left => None,
-        Doing::Put(id) | Doing::Delete(id, _) | Doing::Repeat(id) => Some(id),
+fn put_of(phase: Phase) -> Option<PutId> {
+    match phase {
+        Phase::Left => None,
+        Phase::Put(id) | Phase::Delete(id, _) | Phase::Repeat(id) => Some(id),
     }
 }
 

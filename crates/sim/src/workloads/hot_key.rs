@@ -21,7 +21,7 @@ use crate::world::events::{Alarm, Event};
 
 /// Some wait less than the update that they are coalesced with, some more.
 const TIMEOUTS_MS: [u32; 4] = [400, 1_000, 1_500, 3_000];
-const PATIENCE_US: u64 = 2_000_000;
+const GIVE_UP_AFTER_US: u64 = 2_000_000;
 const REST_US_MAX: u64 = 2_000_000;
 /// The same while the ring changes.
 const SHORT_REST_US_MAX: u64 = 100_000;
@@ -34,7 +34,7 @@ const HOT: &str = "hot";
 
 /// What all clients of a burst do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Doing {
+enum BurstKind {
     /// Each appends a token of its own.
     Append,
     /// Each sets a field of its own, and one that all set.
@@ -45,34 +45,34 @@ enum Doing {
 
 /// What became of one client's update.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Told {
+enum UpdateResult {
     Number(i64),
     NotApplied,
     Unknown,
 }
 
 #[derive(Clone, Debug)]
-struct Ask {
+struct SentUpdate {
     host: usize,
     sent_us: u64,
     timeout_ms: u32,
     token: String,
-    told: Option<Told>,
+    result: Option<UpdateResult>,
 }
 
 #[derive(Debug)]
 pub(crate) struct HotKeyWorkload {
-    is_there: bool,
+    is_enabled: bool,
     bucket: BucketId,
     rng: Rng,
     until_us: u64,
-    turn: u64,
+    last_wait: u64,
     key: u64,
     tokens: u64,
-    doing: Doing,
-    asks: Vec<Ask>,
+    burst_kind: BurstKind,
+    updates: Vec<SentUpdate>,
     pending: BTreeMap<RequestId, usize>,
-    look: Option<RequestId>,
+    read_request: Option<RequestId>,
     /// Who has stamped what was applied to the key since they asked.
     stampers: BTreeSet<ActorId>,
     /// What the key held before.
@@ -96,22 +96,22 @@ impl HotKeyWorkload {
         let is_quorate = answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
         let is_chosen = matches!(world.setup.seed % 10, 1 | 4 | 5);
         let is_chosen = is_chosen || world.setup.is_about_the_ring();
-        let is_there = is_chosen && is_quorate && world.setup.load.clears == 0;
-        if is_there {
+        let is_enabled = is_chosen && is_quorate && world.setup.load.clears == 0;
+        if is_enabled {
             world.schedule(500_000, Event::Outside(Alarm::HotKeyWorkload(0)));
         }
         Self {
-            is_there,
+            is_enabled,
             bucket: bucket.id,
             rng: Rng::new(world.setup.seed, 17),
             until_us,
-            turn: 0,
+            last_wait: 0,
             key: 0,
             tokens: 0,
-            doing: Doing::Append,
-            asks: Vec::new(),
+            burst_kind: BurstKind::Append,
+            updates: Vec::new(),
             pending: BTreeMap::new(),
-            look: None,
+            read_request: None,
             stampers: BTreeSet::new(),
             text: String::new(),
             fields: BTreeSet::new(),
@@ -121,25 +121,25 @@ impl HotKeyWorkload {
     /// True once nobody waits for anything.
     #[must_use]
     pub(crate) fn is_done(&self) -> bool {
-        self.pending.is_empty() && self.look.is_none()
+        self.pending.is_empty() && self.read_request.is_none()
     }
 
     /// A wait is over.
-    pub(crate) fn on_alarm(&mut self, turn: u64, world: &mut World) -> Result<(), Violation> {
-        if !self.is_there || turn != self.turn {
+    pub(crate) fn on_alarm(&mut self, wait: u64, world: &mut World) -> Result<(), Violation> {
+        if !self.is_enabled || wait != self.last_wait {
             return Ok(());
         }
-        if self.look.take().is_some() {
-            self.look_later(world);
+        if self.read_request.take().is_some() {
+            self.pause(world);
         } else if !self.pending.is_empty() {
             for (_, at) in std::mem::take(&mut self.pending) {
-                self.asks[at].told = Some(Told::Unknown);
+                self.updates[at].result = Some(UpdateResult::Unknown);
             }
-            self.look_at_it(world);
-        } else if !self.asks.is_empty() {
-            self.look_at_it(world);
+            self.read_back(world);
+        } else if !self.updates.is_empty() {
+            self.read_back(world);
         } else if world.setup.is_about_the_ring() && world.now_us < MEETING_US && !have_all_met(world) {
-            self.look_later(world);
+            self.pause(world);
         } else if world.now_us < self.until_us {
             self.burst(world);
         }
@@ -148,14 +148,14 @@ impl HotKeyWorkload {
 
     /// A replica lost something of a record.
     pub(crate) fn on_lost(&mut self, name: &RecordKey, world: &mut World) {
-        if self.is_there && name.bucket() == self.bucket && name.partition_key() == self.name().as_bytes() {
+        if self.is_enabled && name.bucket() == self.bucket && name.partition_key() == self.name().as_bytes() {
             self.start_over(world);
         }
     }
 
     /// A record changed in a store.
     pub(crate) fn on_applied(&mut self, changed: &Changed) {
-        let is_there = self.is_there && changed.key.bucket() == self.bucket;
+        let is_there = self.is_enabled && changed.key.bucket() == self.bucket;
         if is_there
             && changed.key.partition_key() == self.name().as_bytes()
             && let Some(record) = changed.after.as_lww()
@@ -166,11 +166,11 @@ impl HotKeyWorkload {
 
     /// A node hung up.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, world: &mut World) {
-        if self.look == Some(request) {
-            self.look = None;
-            self.look_later(world);
+        if self.read_request == Some(request) {
+            self.read_request = None;
+            self.pause(world);
         } else if let Some(at) = self.pending.remove(&request) {
-            self.told(at, Told::Unknown, world);
+            self.on_result(at, UpdateResult::Unknown, world);
         }
     }
 
@@ -181,33 +181,33 @@ impl HotKeyWorkload {
         outcome: &Outcome,
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
-        if self.look == Some(request) {
-            self.look = None;
+        if self.read_request == Some(request) {
+            self.read_request = None;
             return Some(match outcome {
                 Outcome::View(view, _) => self.judge(view, world),
                 _ => {
-                    self.look_later(world);
+                    self.pause(world);
                     Ok(())
                 }
             });
         }
         let at = self.pending.remove(&request)?;
-        let ask = &self.asks[at];
-        let in_time = bounds::check_time(ask.host, ask.sent_us, u64::from(ask.timeout_ms), world);
-        let told = match outcome {
-            Outcome::Updated(UpdateReply::Integer(number), _) => Told::Number(*number),
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => Told::NotApplied,
-            Outcome::Failed(_) => Told::Unknown,
+        let sent = &self.updates[at];
+        let in_time = bounds::check_time(sent.host, sent.sent_us, u64::from(sent.timeout_ms), world);
+        let result = match outcome {
+            Outcome::Updated(UpdateReply::Integer(number), _) => UpdateResult::Number(*number),
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => UpdateResult::NotApplied,
+            Outcome::Failed(_) => UpdateResult::Unknown,
             other => return Some(Violation::new("hot key", format!("an update was answered {other:?}"))),
         };
-        self.told(at, told, world);
+        self.on_result(at, result, world);
         Some(in_time)
     }
 
-    fn told(&mut self, at: usize, told: Told, world: &mut World) {
-        self.asks[at].told = Some(told);
+    fn on_result(&mut self, at: usize, result: UpdateResult, world: &mut World) {
+        self.updates[at].result = Some(result);
         if self.pending.is_empty() {
-            self.look_at_it(world);
+            self.read_back(world);
         }
     }
 
@@ -227,10 +227,10 @@ impl HotKeyWorkload {
     /// the ring changes they ask at several, which may know of different ones.
     fn burst(&mut self, world: &mut World) {
         let is_hash = self.key % 2 == 1;
-        self.doing = match is_hash {
-            true if self.fields.contains(HOT) && self.rng.percent(30) => Doing::Delete,
-            true => Doing::Set,
-            false => Doing::Append,
+        self.burst_kind = match is_hash {
+            true if self.fields.contains(HOT) && self.rng.percent(30) => BurstKind::Delete,
+            true => BurstKind::Set,
+            false => BurstKind::Append,
         };
         let mut host = self.rng.index(world.hosts.len());
         self.stampers.clear();
@@ -242,10 +242,10 @@ impl HotKeyWorkload {
             let token = format!("<{:0width$}>", self.tokens, width = TOKEN_BYTES - 2);
             let bytes = Bytes::from(token.clone().into_bytes());
             let hot = Bytes::from_static(HOT.as_bytes());
-            let update = match self.doing {
-                Doing::Append => Update::Append(bytes),
-                Doing::Set => Update::HashSet(vec![(bytes.clone(), bytes.clone()), (hot, bytes)]),
-                Doing::Delete => Update::HashDel(vec![hot]),
+            let update = match self.burst_kind {
+                BurstKind::Append => Update::Append(bytes),
+                BurstKind::Set => Update::HashSet(vec![(bytes.clone(), bytes.clone()), (hot, bytes)]),
+                BurstKind::Delete => Update::HashDel(vec![hot]),
             };
             let timeout_ms = TIMEOUTS_MS[self.rng.index(TIMEOUTS_MS.len())];
             let options = Options {
@@ -263,21 +263,21 @@ impl HotKeyWorkload {
             let Some(request) = world.request(host, command) else {
                 continue;
             };
-            self.pending.insert(request, self.asks.len());
-            self.asks.push(Ask {
+            self.pending.insert(request, self.updates.len());
+            self.updates.push(SentUpdate {
                 host,
                 sent_us,
                 timeout_ms,
                 token,
-                told: None,
+                result: None,
             });
         }
         let longest_us = u64::from(TIMEOUTS_MS[TIMEOUTS_MS.len() - 1]) * 1_000;
-        self.wait(longest_us + PATIENCE_US, world);
+        self.wait(longest_us + GIVE_UP_AFTER_US, world);
     }
 
     /// All clients have their answers: reads the key.
-    fn look_at_it(&mut self, world: &mut World) {
+    fn read_back(&mut self, world: &mut World) {
         if world.now_us >= self.until_us {
             self.start_over(world);
             return;
@@ -289,22 +289,25 @@ impl HotKeyWorkload {
             ..Options::default()
         };
         let (target, want) = (self.target(), Want::AllFields(Position::with_budget()));
-        self.look = world.request(host, Command::View(ViewKey { target, want, options }));
-        match self.look {
-            Some(_) => self.wait(u64::from(TIMEOUTS_MS[1]) * 1_000 + PATIENCE_US, world),
-            None => self.look_later(world),
+        self.read_request = world.request(host, Command::View(ViewKey { target, want, options }));
+        match self.read_request {
+            Some(_) => self.wait(u64::from(TIMEOUTS_MS[1]) * 1_000 + GIVE_UP_AFTER_US, world),
+            None => self.pause(world),
         }
     }
 
-    fn look_later(&mut self, world: &mut World) {
+    fn pause(&mut self, world: &mut World) {
         let is_short = world.setup.is_about_the_ring();
         let at = 1 + self.rng.below(if is_short { SHORT_REST_US_MAX } else { REST_US_MAX });
         self.wait(at, world);
     }
 
     fn wait(&mut self, for_us: u64, world: &mut World) {
-        self.turn += 1;
-        world.schedule(world.now_us + for_us, Event::Outside(Alarm::HotKeyWorkload(self.turn)));
+        self.last_wait += 1;
+        world.schedule(
+            world.now_us + for_us,
+            Event::Outside(Alarm::HotKeyWorkload(self.last_wait)),
+        );
     }
 
     /// On with another key.
@@ -316,15 +319,15 @@ impl HotKeyWorkload {
     }
 
     fn rest(&mut self, world: &mut World) {
-        self.asks.clear();
+        self.updates.clear();
         self.pending.clear();
-        self.look = None;
-        self.look_later(world);
+        self.read_request = None;
+        self.pause(world);
     }
 
     fn judge(&mut self, view: &KeyView, world: &mut World) -> Result<(), Violation> {
-        let asks = std::mem::take(&mut self.asks);
-        let is_exact = asks.iter().all(|ask| ask.told != Some(Told::Unknown));
+        let updates = std::mem::take(&mut self.updates);
+        let is_exact = updates.iter().all(|sent| sent.result != Some(UpdateResult::Unknown));
         if self.stampers.len() > 1 && !(is_exact && world.setup.is_about_the_ring()) {
             // At two replicas they may not have seen one another's, which is what an available bucket is allowed. If
             // the ring alone has changed, only what nobody could tell may come at any time, and hide what was
@@ -332,21 +335,21 @@ impl HotKeyWorkload {
             self.start_over(world);
             return Ok(());
         }
-        let judged = match self.doing {
-            Doing::Append => self.judge_text(&asks, view),
-            Doing::Set => self.judge_fields(&asks, is_exact, view),
-            Doing::Delete => self.judge_deletes(&asks, is_exact, view),
+        let judged = match self.burst_kind {
+            BurstKind::Append => self.judge_text(&updates, view),
+            BurstKind::Set => self.judge_fields(&updates, is_exact, view),
+            BurstKind::Delete => self.judge_deletes(&updates, is_exact, view),
         };
         if let Err(why) = judged {
-            let told: Vec<String> = asks
+            let result: Vec<String> = updates
                 .iter()
-                .map(|ask| format!("{}: {:?}", ask.token, ask.told))
+                .map(|sent| format!("{}: {:?}", sent.token, sent.result))
                 .collect();
             let words = format!(
                 "{}: {why}\n  {:?} were told {}\n  and it is {view:?}",
                 self.name(),
-                self.doing,
-                told.join(", ")
+                self.burst_kind,
+                result.join(", ")
             );
             return Violation::new("hot key", words);
         }
@@ -360,7 +363,7 @@ impl HotKeyWorkload {
     }
 
     /// Each token stands once, where the length that was answered says.
-    fn judge_text(&mut self, asks: &[Ask], view: &KeyView) -> Result<(), String> {
+    fn judge_text(&mut self, updates: &[SentUpdate], view: &KeyView) -> Result<(), String> {
         let text = match view {
             KeyView::String { value, .. } => String::from_utf8_lossy(value).into_owned(),
             KeyView::Absent => String::new(),
@@ -369,15 +372,15 @@ impl HotKeyWorkload {
         if !text.starts_with(&self.text) {
             return Err(format!("it began with {:?}", self.text));
         }
-        for ask in asks {
-            let found: Vec<usize> = text.match_indices(&ask.token).map(|found| found.0).collect();
-            let is_right = match ask.told {
-                Some(Told::Number(length)) => found == [(length as usize).saturating_sub(TOKEN_BYTES)],
-                Some(Told::NotApplied) => found.is_empty(),
-                Some(Told::Unknown) | None => found.len() <= 1,
+        for sent in updates {
+            let found: Vec<usize> = text.match_indices(&sent.token).map(|found| found.0).collect();
+            let is_right = match sent.result {
+                Some(UpdateResult::Number(length)) => found == [(length as usize).saturating_sub(TOKEN_BYTES)],
+                Some(UpdateResult::NotApplied) => found.is_empty(),
+                Some(UpdateResult::Unknown) | None => found.len() <= 1,
             };
             if !is_right {
-                return Err(format!("{} stands at {found:?}", ask.token));
+                return Err(format!("{} stands at {found:?}", sent.token));
             }
         }
         self.text = text;
@@ -385,35 +388,36 @@ impl HotKeyWorkload {
     }
 
     /// Each has its field, and one of them was the first to set the one that all set.
-    fn judge_fields(&mut self, asks: &[Ask], is_exact: bool, view: &KeyView) -> Result<(), String> {
+    fn judge_fields(&mut self, updates: &[SentUpdate], is_exact: bool, view: &KeyView) -> Result<(), String> {
         let fields = fields_of(view)?;
         if let Some(gone) = self.fields.iter().find(|name| !fields.contains_key(*name)) {
             return Err(format!("{gone} is gone"));
         }
         let mut were_first = 0;
-        for ask in asks {
-            let is_there = fields.get(&ask.token) == Some(&ask.token);
-            let is_right = match ask.told {
-                Some(Told::Number(new)) => {
+        for sent in updates {
+            let is_there = fields.get(&sent.token) == Some(&sent.token);
+            let is_right = match sent.result {
+                Some(UpdateResult::Number(new)) => {
                     were_first += new - 1;
                     is_there && (1..=2).contains(&new)
                 }
-                Some(Told::NotApplied) => !is_there,
-                Some(Told::Unknown) | None => true,
+                Some(UpdateResult::NotApplied) => !is_there,
+                Some(UpdateResult::Unknown) | None => true,
             };
             if !is_right {
-                return Err(format!("{} is there: {is_there}", ask.token));
+                return Err(format!("{} is there: {is_there}", sent.token));
             }
         }
-        let is_done = |ask: &Ask| matches!(ask.told, Some(Told::Number(_)));
-        let expected = i64::from(!self.fields.contains(HOT) && asks.iter().any(is_done));
+        let is_done = |sent: &SentUpdate| matches!(sent.result, Some(UpdateResult::Number(_)));
+        let expected = i64::from(!self.fields.contains(HOT) && updates.iter().any(is_done));
         if were_first > expected || (is_exact && were_first < expected) {
             return Err(format!(
                 "{were_first} were told that they set {HOT} first, not {expected}"
             ));
         }
-        let may_stand = |ask: &Ask| ask.told != Some(Told::NotApplied) && fields.get(HOT) == Some(&ask.token);
-        if asks.iter().any(is_done) && !asks.iter().any(may_stand) {
+        let may_stand =
+            |sent: &SentUpdate| sent.result != Some(UpdateResult::NotApplied) && fields.get(HOT) == Some(&sent.token);
+        if updates.iter().any(is_done) && !updates.iter().any(may_stand) {
             return Err(format!("{HOT} is {:?}", fields.get(HOT)));
         }
         self.fields = fields.into_keys().collect();
@@ -421,13 +425,13 @@ impl HotKeyWorkload {
     }
 
     /// One of them deleted the field.
-    fn judge_deletes(&mut self, asks: &[Ask], is_exact: bool, view: &KeyView) -> Result<(), String> {
+    fn judge_deletes(&mut self, updates: &[SentUpdate], is_exact: bool, view: &KeyView) -> Result<(), String> {
         let fields = fields_of(view)?;
-        let numbers: Vec<i64> = asks
+        let numbers: Vec<i64> = updates
             .iter()
-            .filter_map(|ask| match ask.told {
-                Some(Told::Number(number)) => Some(number),
-                Some(Told::NotApplied | Told::Unknown) | None => None,
+            .filter_map(|sent| match sent.result {
+                Some(UpdateResult::Number(number)) => Some(number),
+                Some(UpdateResult::NotApplied | UpdateResult::Unknown) | None => None,
             })
             .collect();
         let deleted: i64 = numbers.iter().sum();

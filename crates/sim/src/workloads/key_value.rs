@@ -17,8 +17,8 @@ use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, reading_first, request_ids,
 };
 use crate::history::History;
-use crate::history::keys::Key;
-use crate::history::puts::{Fate, KeyId, PutId, PutTrace};
+use crate::history::keys::KeyHistory;
+use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
 use crate::history::reads::{Shown, value_of};
 use crate::rng::Rng;
 use crate::workloads::closed_loop::ClosedLoop;
@@ -26,23 +26,23 @@ use crate::world::World;
 use crate::world::events::Alarm;
 
 /// How long a client waits beyond a request's timeout before it hangs up, in microseconds.
-const PATIENCE_US: u64 = 2_000_000;
+const GIVE_UP_AFTER_US: u64 = 2_000_000;
 /// Request ids used on one key: a record remembers sixteen, and a retry may leave two.
 const REQUEST_IDS_MAX: usize = 5;
 /// In runs with tombstone GC, clients end by deleting what they see, for as long as this, in microseconds.
 const CLEANING_US: u64 = 6_000_000;
 /// A batch names no timeout: it has the default.
 const BATCH_TIMEOUT_MS: u64 = 5_000;
-/// Of [`Clients::reading_rng`].
+/// Of [`KeyValueClients::reading_rng`].
 const READING_STREAM: u64 = 14;
 /// Decides who counts by data centre.
-const PLACES_STREAM: u64 = 19;
+const DATA_CENTRES_STREAM: u64 = 19;
 /// As good as for ever.
 const TTL_LONG_MS: u64 = 315_360_000_000;
 
 /// A context and what its owner was shown.
 #[derive(Clone, Debug)]
-struct Token {
+struct HeldContext {
     context: ClientContext,
     saw: Vec<PutId>,
 }
@@ -65,7 +65,7 @@ struct AskedRead {
 }
 
 #[derive(Clone, Debug)]
-struct Busy {
+struct InFlight {
     host: usize,
     sent_us: u64,
     timeout_ms: u64,
@@ -75,26 +75,26 @@ struct Busy {
 
 #[derive(Debug, Default)]
 struct Client {
-    tokens: BTreeMap<KeyId, Token>,
+    contexts: BTreeMap<KeyId, HeldContext>,
     retry: Option<PutId>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Clients {
+pub(crate) struct KeyValueClients {
     clients: Vec<Client>,
-    closed_loop: ClosedLoop<Busy>,
+    closed_loop: ClosedLoop<InFlight>,
     /// The last token anybody had of each key.
-    shared: BTreeMap<KeyId, Token>,
+    shared: BTreeMap<KeyId, HeldContext>,
     reads: Vec<Vec<StrictRead>>,
     rng: Rng,
     /// Decides who reads first. A separate stream, so that it shifts no other draws.
     reading_rng: Rng,
     /// Decides which quorums count by data centre, where there are several.
-    places_rng: Rng,
+    data_centres_rng: Rng,
     until_us: u64,
 }
 
-impl Clients {
+impl KeyValueClients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, history: &History, until_us: u64) -> Self {
@@ -112,7 +112,7 @@ impl Clients {
             reads: history.keys.iter().map(|_| Vec::new()).collect(),
             rng,
             reading_rng: Rng::new(world.setup.seed, READING_STREAM),
-            places_rng: Rng::new(world.setup.seed, PLACES_STREAM),
+            data_centres_rng: Rng::new(world.setup.seed, DATA_CENTRES_STREAM),
             until_us,
         }
     }
@@ -134,9 +134,9 @@ impl Clients {
         if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.closed_loop.take(client) {
-            bounds::check_time(busy.host, busy.sent_us, busy.timeout_ms, world)?;
-            self.on_silence(client, &busy, history, world);
+        if let Some(in_flight) = self.closed_loop.take(client) {
+            bounds::check_time(in_flight.host, in_flight.sent_us, in_flight.timeout_ms, world)?;
+            self.on_silence(client, &in_flight, history, world);
             self.rest(client, world);
             return Ok(());
         }
@@ -151,8 +151,8 @@ impl Clients {
         let Some(client) = self.closed_loop.client_of(request) else {
             return;
         };
-        if let Some(busy) = self.closed_loop.take(client) {
-            self.on_silence(client, &busy, history, world);
+        if let Some(in_flight) = self.closed_loop.take(client) {
+            self.on_silence(client, &in_flight, history, world);
             self.rest(client, world);
         }
     }
@@ -168,30 +168,30 @@ impl Clients {
         let Some(client) = self.closed_loop.client_of(request) else {
             return Ok(());
         };
-        let Some(busy) = self.closed_loop.take(client) else {
+        let Some(in_flight) = self.closed_loop.take(client) else {
             return Ok(());
         };
-        bounds::check_time(busy.host, busy.sent_us, busy.timeout_ms, world)?;
+        bounds::check_time(in_flight.host, in_flight.sent_us, in_flight.timeout_ms, world)?;
         let outcomes = match outcome {
-            Outcome::Batch(outcomes) if busy.is_batch => outcomes,
-            Outcome::Failed(failure) if busy.is_batch => vec![Outcome::Failed(failure); busy.parts.len()],
+            Outcome::Batch(outcomes) if in_flight.is_batch => outcomes,
+            Outcome::Failed(failure) if in_flight.is_batch => vec![Outcome::Failed(failure); in_flight.parts.len()],
             outcome => vec![outcome],
         };
-        if outcomes.len() != busy.parts.len() {
+        if outcomes.len() != in_flight.parts.len() {
             return Violation::new(
                 "outcomes",
-                format!("{} items were answered {}", busy.parts.len(), outcomes.len()),
+                format!("{} items were answered {}", in_flight.parts.len(), outcomes.len()),
             );
         }
-        for (part, outcome) in busy.parts.iter().zip(outcomes) {
+        for (part, outcome) in in_flight.parts.iter().zip(outcomes) {
             match (part, outcome) {
                 (Part::Get(read), Outcome::Found(found)) => {
-                    self.on_found(client, &busy, *read, &found, history, world)?;
+                    self.on_found(client, &in_flight, *read, &found, history, world)?;
                 }
                 (Part::Put(id), Outcome::Written(written)) => {
-                    history.end(*id, Fate::Acknowledged, Some(written.context.clone()), world);
-                    let part_n = busy.is_batch.then_some(written.answered.n);
-                    acknowledged::check(history, *id, busy.host, part_n, world)?;
+                    history.end(*id, WriteFate::Acknowledged, Some(written.context.clone()), world);
+                    let part_n = in_flight.is_batch.then_some(written.answered.n);
+                    acknowledged::check(history, *id, in_flight.host, part_n, world)?;
                     request_ids::check_answers(history, *id)?;
                     reading_first::check_answered(history, *id)?;
                     let put = &history.puts[*id];
@@ -201,14 +201,14 @@ impl Clients {
                     self.keep(
                         client,
                         put.key,
-                        Token {
+                        HeldContext {
                             context: written.context,
                             saw,
                         },
                     );
                 }
                 (Part::Put(id), Outcome::Failed(failure)) => self.on_failed(client, *id, &failure, history, world),
-                (Part::List, Outcome::Listed(page)) => self.on_listed(&busy, &page, history, world)?,
+                (Part::List, Outcome::Listed(page)) => self.on_listed(&in_flight, &page, history, world)?,
                 (Part::Keys, Outcome::Keys(_)) => {}
                 (Part::Get(_) | Part::List | Part::Keys, Outcome::Failed(_)) => {}
                 (part, outcome) => {
@@ -223,7 +223,7 @@ impl Clients {
     fn on_found(
         &mut self,
         client: usize,
-        busy: &Busy,
+        in_flight: &InFlight,
         AskedRead { key, r, strict }: AskedRead,
         found: &Found,
         history: &History,
@@ -232,10 +232,10 @@ impl Clients {
         let shown = Shown::of(found);
         outcomes::check(history, key, &shown)?;
         expiry::check(history, key, &shown, world)?;
-        durable_reads::check(history, key, &shown, busy.sent_us, world)?;
+        durable_reads::check(history, key, &shown, in_flight.sent_us, world)?;
         if strict {
             let read = StrictRead {
-                started_us: busy.sent_us,
+                started_us: in_flight.sent_us,
                 ended_us: world.now_us,
                 r,
                 shown: shown.clone(),
@@ -247,7 +247,7 @@ impl Clients {
             self.keep(
                 client,
                 key,
-                Token {
+                HeldContext {
                     context,
                     saw: shown.puts,
                 },
@@ -256,34 +256,41 @@ impl Clients {
         Ok(())
     }
 
-    fn on_listed(&self, busy: &Busy, page: &Listed, history: &History, world: &World) -> Result<(), Violation> {
+    fn on_listed(
+        &self,
+        in_flight: &InFlight,
+        page: &Listed,
+        history: &History,
+        world: &World,
+    ) -> Result<(), Violation> {
         for item in &page.items {
-            let is_it = |key: &Key| key.keeps_siblings() && key.target.key == item.key && key.target.sort == item.sort;
+            let is_it =
+                |key: &KeyHistory| key.keeps_siblings() && key.target.key == item.key && key.target.sort == item.sort;
             let Some(key) = history.keys.iter().position(is_it) else {
                 return Violation::new("listing", format!("{item:?} was never written"));
             };
             let shown = Shown::of(&item.found);
             outcomes::check(history, key, &shown)?;
             expiry::check(history, key, &shown, world)?;
-            durable_reads::check(history, key, &shown, busy.sent_us, world)?;
+            durable_reads::check(history, key, &shown, in_flight.sent_us, world)?;
         }
         Ok(())
     }
 
     fn on_failed(&mut self, client: usize, id: PutId, failure: &Failure, history: &mut History, world: &World) {
         let fate = match failure.certainty {
-            Certainty::NotApplied => Fate::NotApplied,
-            Certainty::Unknown => Fate::Unknown,
+            Certainty::NotApplied => WriteFate::NotApplied,
+            Certainty::Unknown => WriteFate::Unknown,
         };
         history.end(id, fate, None, world);
         self.consider_retry(client, id, history);
     }
 
     /// Nobody can tell what became of what was asked.
-    fn on_silence(&mut self, client: usize, busy: &Busy, history: &mut History, world: &World) {
-        for part in &busy.parts {
+    fn on_silence(&mut self, client: usize, in_flight: &InFlight, history: &mut History, world: &World) {
+        for part in &in_flight.parts {
             if let Part::Put(id) = part {
-                history.end(*id, Fate::Unknown, None, world);
+                history.end(*id, WriteFate::Unknown, None, world);
                 self.consider_retry(client, *id, history);
             }
         }
@@ -296,9 +303,9 @@ impl Clients {
         }
     }
 
-    fn keep(&mut self, client: usize, key: KeyId, token: Token) {
-        self.shared.insert(key, token.clone());
-        self.clients[client].tokens.insert(key, token);
+    fn keep(&mut self, client: usize, key: KeyId, held: HeldContext) {
+        self.shared.insert(key, held.clone());
+        self.clients[client].contexts.insert(key, held);
     }
 
     /// Thinks before the next thing.
@@ -319,7 +326,7 @@ impl Clients {
         let (command, parts) = if let Some(id) = self.clients[client].retry.take() {
             let options = self.put_options(id, timeout_ms, history);
             history.puts[id].attempts += 1;
-            history.puts[id].fate = Fate::Pending;
+            history.puts[id].fate = WriteFate::Pending;
             (put_command(id, options, history), vec![Part::Put(id)])
         } else if self.rng.percent(6) {
             let count = self.rng.between(2, 5);
@@ -338,16 +345,16 @@ impl Clients {
             self.rest(client, world);
             return;
         };
-        let busy = Busy {
+        let in_flight = InFlight {
             host,
             sent_us,
             timeout_ms,
             is_batch,
             parts,
         };
-        self.closed_loop.note_sent(client, Some(request), busy);
+        self.closed_loop.note_sent(client, Some(request), in_flight);
         self.closed_loop
-            .wake_at(client, sent_us + timeout_ms * 1_000 + PATIENCE_US, world);
+            .wake_at(client, sent_us + timeout_ms * 1_000 + GIVE_UP_AFTER_US, world);
     }
 
     fn draw(
@@ -364,7 +371,7 @@ impl Clients {
         let own = self.rng.percent(load.own_quorums);
         let n = history.keys[key].n;
         let own = own.then(|| QuorumSize::Count(self.rng.between(1, u64::from(n)) as u8));
-        let own = self.draw_place(world.setup.dcs).or(own);
+        let own = self.draw_data_centre_quorum(world.setup.dcs).or(own);
         let dcs = world.setup.dcs;
         if self.rng.percent(4) {
             return self.draw_listing(key, timeout_ms, history);
@@ -390,16 +397,16 @@ impl Clients {
         let plan = world.setup.tombstone_gc.as_ref();
         let is_deleted = plan.is_some_and(|plan| !plan.keys_live_on || key.is_multiple_of(2));
         let is_cleaning = is_deleted && world.now_us + CLEANING_US >= self.until_us;
-        let token = if is_cleaning {
-            self.clients[client].tokens.get(&key).cloned()
+        let held = if is_cleaning {
+            self.clients[client].contexts.get(&key).cloned()
         } else {
-            self.token(client, key)
+            self.choose_context(client, key)
         };
         let may_read_first = load.reads_first > 0 && history.keys[key].keeps_siblings();
         let reads_first = may_read_first && self.reading_rng.percent(load.reads_first);
-        let token = token.filter(|_| !reads_first);
+        let held = held.filter(|_| !reads_first);
         let deletes = if is_cleaning { 100 } else { 15 };
-        let may_delete = token.is_some() || reads_first || !history.keys[key].keeps_siblings();
+        let may_delete = held.is_some() || reads_first || !history.keys[key].keeps_siblings();
         let is_delete = self.rng.percent(deletes) && may_delete;
         let may_have_id = history.keys[key].request_ids < REQUEST_IDS_MAX;
         let has_id = may_have_id && self.rng.percent(load.request_ids);
@@ -415,8 +422,8 @@ impl Clients {
         let size = own.unwrap_or(history.keys[key].bucket.w);
         // With an id it may be repeated at any host.
         let w = history.keys[key].answers(size, (!has_id).then_some(host), dcs);
-        let (sent, saw) = token.map_or((None, Vec::new()), |token| (Some(token.context), token.saw));
-        history.begin(PutTrace {
+        let (sent, saw) = held.map_or((None, Vec::new()), |held| (Some(held.context), held.saw));
+        history.begin(PutHistory {
             is_delete,
             reads_first,
             saw,
@@ -426,7 +433,7 @@ impl Clients {
             w,
             size,
             strict,
-            ..PutTrace::new(key, world.now_us)
+            ..PutHistory::new(key, world.now_us)
         });
         (
             put_command(id, self.put_options(id, timeout_ms, history), history),
@@ -435,10 +442,10 @@ impl Clients {
     }
 
     /// A quorum that counts by data centre, now and then where there are several.
-    fn draw_place(&mut self, dcs: usize) -> Option<QuorumSize> {
-        let is_drawn = dcs > 1 && self.places_rng.percent(50);
+    fn draw_data_centre_quorum(&mut self, dcs: usize) -> Option<QuorumSize> {
+        let is_drawn = dcs > 1 && self.data_centres_rng.percent(50);
         is_drawn.then(|| {
-            self.places_rng.pick(&[
+            self.data_centres_rng.pick(&[
                 QuorumSize::LocalQuorum,
                 QuorumSize::LocalQuorum,
                 QuorumSize::LocalOne,
@@ -478,9 +485,9 @@ impl Clients {
     }
 
     /// The context that the next put carries: the client's own, another's, or none.
-    fn token(&mut self, client: usize, key: KeyId) -> Option<Token> {
+    fn choose_context(&mut self, client: usize, key: KeyId) -> Option<HeldContext> {
         match self.rng.below(100) {
-            0..60 => self.clients[client].tokens.get(&key).cloned(),
+            0..60 => self.clients[client].contexts.get(&key).cloned(),
             60..78 => self.shared.get(&key).cloned(),
             _ => None,
         }

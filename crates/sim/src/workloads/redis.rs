@@ -14,7 +14,7 @@ use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
 use crate::history::History;
-use crate::history::puts::{Fate, Flush};
+use crate::history::puts::{Flush, WriteFate};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::workloads::closed_loop::ClosedLoop;
@@ -25,7 +25,7 @@ use crate::world::events::Alarm;
 
 const CLIENTS: usize = 2;
 const TIMEOUT_MS: u32 = 1_000;
-const PATIENCE_US: u64 = 2_000_000;
+const GIVE_UP_AFTER_US: u64 = 2_000_000;
 /// A client that has lost track this often has seen enough.
 const KEYS_MAX: u64 = 40;
 /// All fields there are.
@@ -42,7 +42,7 @@ enum Expected {
 }
 
 #[derive(Debug)]
-struct Busy {
+struct InFlight {
     host: usize,
     sent_us: u64,
     asked: String,
@@ -70,7 +70,7 @@ struct Client {
 #[derive(Debug)]
 pub(crate) struct RedisClients {
     clients: Vec<Client>,
-    closed_loop: ClosedLoop<Busy>,
+    closed_loop: ClosedLoop<InFlight>,
     bucket: BucketId,
     /// Only replicas count. In some runs fallbacks count too, and nothing is expected of what is read.
     is_strict: bool,
@@ -132,9 +132,9 @@ impl RedisClients {
         if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.closed_loop.take(client) {
-            bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world)?;
-            self.on_silence(client, &busy, history, world);
+        if let Some(in_flight) = self.closed_loop.take(client) {
+            bounds::check_time(in_flight.host, in_flight.sent_us, u64::from(TIMEOUT_MS), world)?;
+            self.on_silence(client, &in_flight, history, world);
             self.rest(client, world);
         } else if world.now_us < self.until_us && self.clients[client].key < KEYS_MAX {
             self.ask(client, history, world);
@@ -145,17 +145,17 @@ impl RedisClients {
     /// A node hung up.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.closed_loop.client_of(request) {
-            if let Some(busy) = self.closed_loop.take(client) {
-                self.on_silence(client, &busy, history, world);
+            if let Some(in_flight) = self.closed_loop.take(client) {
+                self.on_silence(client, &in_flight, history, world);
             }
             self.rest(client, world);
         }
     }
 
     /// Nobody can tell what became of what was asked.
-    fn on_silence(&mut self, client: usize, busy: &Busy, history: &mut History, world: &World) {
-        match busy.flush {
-            Some(flush) => self.end_flush(client, flush, Fate::Unknown, history, world),
+    fn on_silence(&mut self, client: usize, in_flight: &InFlight, history: &mut History, world: &World) {
+        match in_flight.flush {
+            Some(flush) => self.end_flush(client, flush, WriteFate::Unknown, history, world),
             None => self.start_over(client),
         }
     }
@@ -179,17 +179,19 @@ impl RedisClients {
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
         let client = self.closed_loop.client_of(request)?;
-        let busy = self.closed_loop.take(client)?;
+        let in_flight = self.closed_loop.take(client)?;
         let judged =
-            bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| match busy.flush {
-                Some(flush) => self.judge_flush(client, flush, outcome, history, world),
-                None => self.judge(client, &busy, outcome),
+            bounds::check_time(in_flight.host, in_flight.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| {
+                match in_flight.flush {
+                    Some(flush) => self.judge_flush(client, flush, outcome, history, world),
+                    None => self.judge(client, &in_flight, outcome),
+                }
             });
         self.rest(client, world);
         Some(judged)
     }
 
-    fn judge(&mut self, client: usize, busy: &Busy, outcome: &Outcome) -> Result<(), Violation> {
+    fn judge(&mut self, client: usize, in_flight: &InFlight, outcome: &Outcome) -> Result<(), Violation> {
         let got = match outcome {
             Outcome::Updated(reply, _) => Expected::Reply(reply.clone()),
             Outcome::View(view, _) => Expected::View(*view.clone()),
@@ -200,19 +202,19 @@ impl RedisClients {
                 }
                 return Ok(());
             }
-            other => return Violation::new("redis", format!("{} was answered {other:?}", busy.asked)),
+            other => return Violation::new("redis", format!("{} was answered {other:?}", in_flight.asked)),
         };
         let this = &mut self.clients[client];
-        this.told.push(format!("{} → {got:?}", busy.asked));
-        let is_sure = self.is_quorate && busy.is_cleared;
-        if (self.is_exact || is_sure) && got != busy.expected {
-            let words = format!("expected {:?} of\n  {}", busy.expected, this.told.join("\n  "));
+        this.told.push(format!("{} → {got:?}", in_flight.asked));
+        let is_sure = self.is_quorate && in_flight.is_cleared;
+        if (self.is_exact || is_sure) && got != in_flight.expected {
+            let words = format!("expected {:?} of\n  {}", in_flight.expected, this.told.join("\n  "));
             if !this.overlaps || is_sure {
                 return Violation::new("redis", words);
             }
             this.doubt.get_or_insert(words);
         }
-        this.model = busy.after.clone();
+        this.model = in_flight.after.clone();
         Ok(())
     }
 
@@ -225,9 +227,9 @@ impl RedisClients {
         world: &World,
     ) -> Result<(), Violation> {
         let fate = match outcome {
-            Outcome::Written(_) => Fate::Acknowledged,
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => Fate::NotApplied,
-            Outcome::Failed(_) => Fate::Unknown,
+            Outcome::Written(_) => WriteFate::Acknowledged,
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => WriteFate::NotApplied,
+            Outcome::Failed(_) => WriteFate::Unknown,
             other => return Violation::new("redis", format!("a clear was answered {other:?}")),
         };
         self.end_flush(client, flush, fate, history, world);
@@ -244,11 +246,11 @@ impl RedisClients {
         }
     }
 
-    fn end_flush(&mut self, client: usize, flush: usize, fate: Fate, history: &mut History, world: &World) {
+    fn end_flush(&mut self, client: usize, flush: usize, fate: WriteFate, history: &mut History, world: &World) {
         history.flushes[flush].fate = fate;
         history.flushes[flush].ended_us = world.now_us;
         match fate {
-            Fate::Acknowledged => {
+            WriteFate::Acknowledged => {
                 for other in 0..self.clients.len() {
                     if self.clients[other].overlaps && other != client {
                         self.start_over(other);
@@ -260,9 +262,9 @@ impl RedisClients {
                     }
                 }
             }
-            Fate::NotApplied => {}
+            WriteFate::NotApplied => {}
             // It may hide, at any time from now on, whatever is stamped by a slower clock.
-            Fate::Unknown | Fate::Pending => self.is_exact = false,
+            WriteFate::Unknown | WriteFate::Pending => self.is_exact = false,
         }
         if !(0..CLIENTS).any(|client| self.is_flushing(client)) {
             self.clients.iter_mut().for_each(|client| client.overlaps = false);
@@ -286,7 +288,7 @@ impl RedisClients {
     fn is_flushing(&self, client: usize) -> bool {
         self.closed_loop
             .details_of(client)
-            .is_some_and(|busy| busy.flush.is_some())
+            .is_some_and(|in_flight| in_flight.flush.is_some())
     }
 
     fn key(&self, client: usize) -> String {
@@ -348,7 +350,7 @@ impl RedisClients {
         self.begin(
             client,
             request,
-            Busy {
+            InFlight {
                 host,
                 sent_us,
                 asked,
@@ -379,7 +381,7 @@ impl RedisClients {
         history.flushes.push(Flush {
             started_us: sent_us,
             ended_us: sent_us,
-            fate: Fate::Pending,
+            fate: WriteFate::Pending,
             r: self.r,
             w: self.w,
             is_strict: self.is_strict,
@@ -391,7 +393,7 @@ impl RedisClients {
         self.begin(
             client,
             request,
-            Busy {
+            InFlight {
                 host,
                 sent_us,
                 asked: String::new(),
@@ -404,11 +406,11 @@ impl RedisClients {
         );
     }
 
-    fn begin(&mut self, client: usize, request: RequestId, busy: Busy, world: &mut World) {
+    fn begin(&mut self, client: usize, request: RequestId, in_flight: InFlight, world: &mut World) {
         let overlaps = (0..CLIENTS).any(|other| other != client && self.is_flushing(other));
         self.clients[client].overlaps |= overlaps;
-        let give_up_us = busy.sent_us + u64::from(TIMEOUT_MS) * 1_000 + PATIENCE_US;
-        self.closed_loop.note_sent(client, Some(request), busy);
+        let give_up_us = in_flight.sent_us + u64::from(TIMEOUT_MS) * 1_000 + GIVE_UP_AFTER_US;
+        self.closed_loop.note_sent(client, Some(request), in_flight);
         self.closed_loop.wake_at(client, give_up_us, world);
     }
 

@@ -64,7 +64,7 @@ pub(crate) enum Alarm {
     /// The hot-key workload, and which of its waits this is.
     HotKeyWorkload(u64),
     /// A client that leaves its keys for good, and which of its waits this is.
-    Leaver(usize, u64),
+    AbandonedKeys(usize, u64),
     /// Operators trigger tombstone GC.
     Gc,
     /// The ring changes.

@@ -13,7 +13,7 @@ use crate::world::disk::Disk;
 use crate::world::handshakes::Transport;
 use crate::world::image::Image;
 use crate::world::membership::Standing;
-use crate::world::presence::Told;
+use crate::world::presence::ClientFacts;
 
 /// One machine.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct Host {
     /// Its disk has been full at some time.
     pub was_full: bool,
     /// What its node has told it for its clients.
-    pub told: Told,
+    pub client_facts: ClientFacts,
     /// Counts starts: news for an earlier one is dropped.
     pub boot: u32,
     /// The process is paused; what comes in waits.
@@ -40,7 +40,7 @@ pub(crate) struct Host {
     /// No client is let in: it is being stopped.
     pub is_closed: bool,
     /// A node of another cluster gets the writes that are sent to it.
-    pub has_stranger: bool,
+    pub has_foreign_node: bool,
     /// Its pulls and their replies name no rate, as those of release 0.3.0.
     pub names_no_rates: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
@@ -76,11 +76,11 @@ impl Host {
             },
             transport: Transport::Plain,
             was_full: false,
-            told: Told::default(),
+            client_facts: ClientFacts::default(),
             boot: 0,
             is_paused: false,
             is_closed: false,
-            has_stranger: false,
+            has_foreign_node: false,
             names_no_rates: false,
             hears_late_us: 0,
             undisturbed_since_us: 0,

@@ -17,7 +17,7 @@ use crate::world::handshakes::Transport;
 use crate::world::image::{Hints, Image, Records};
 use crate::world::membership::Standing;
 use crate::world::network::End;
-use crate::world::observations::{Happening, Loss};
+use crate::world::observations::{LossKind, Observation};
 
 /// How often a stopping host looks whether it is drained before it gives up.
 const DRAIN_POLLS_MAX: u32 = 40;
@@ -110,7 +110,7 @@ impl World {
         let at = now_us + self.setup.disk.interval_us;
         self.queue.push_sync(at, host, boot);
         self.tell_health(host);
-        if self.setup.compares_late && now_us < self.setup.hostile_us {
+        if self.setup.pauses_anti_entropy && now_us < self.setup.hostile_us {
             self.pause_work(host, Work::AntiEntropy, true);
         }
         for peer in 0..self.hosts.len() {
@@ -164,14 +164,14 @@ impl World {
             },
         }
         let loss = match death {
-            Death::Restore => Loss::Replaced,
-            Death::Machine if had_lied => Loss::Lied,
-            Death::Machine | Death::Process | Death::Wipe => Loss::Known,
+            Death::Restore => LossKind::Replaced,
+            Death::Machine if had_lied => LossKind::Lied,
+            Death::Machine | Death::Process | Death::Wipe => LossKind::Known,
         };
-        self.hosts[host].has_old_disk |= loss != Loss::Known;
-        self.has_lost_disk |= loss != Loss::Known || death == Death::Wipe;
+        self.hosts[host].has_old_disk |= loss != LossKind::Known;
+        self.has_lost_disk |= loss != LossKind::Known || death == Death::Wipe;
         let hints = self.gone_of(host, hints);
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
@@ -221,11 +221,11 @@ impl World {
         self.trace
             .event(self.now_us, host, || format!("has stopped (clean: {is_clean})"));
         let hints = self.gone_of(host, hints);
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
-            loss: Loss::Known,
+            loss: LossKind::Known,
         });
         self.leave(host);
         let down_us = self.rng.log_between(10_000, 4_000_000);
@@ -241,9 +241,9 @@ impl World {
         self.trace
             .event(self.now_us, host, || format!("gives up {}", corrupt.file));
         self.hosts[host].disk.discard(corrupt);
-        let loss = Loss::Known;
+        let loss = LossKind::Known;
         let hints = Vec::new();
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
@@ -347,7 +347,7 @@ impl World {
         self.hosts[host].is_paused = false;
         self.hosts[host].inbox.clear();
         for request in std::mem::take(&mut self.hosts[host].requests) {
-            self.happenings.push(Happening::HungUp(request));
+            self.observations.push(Observation::HungUp(request));
         }
         for peer in 0..self.hosts.len() {
             if peer != host {

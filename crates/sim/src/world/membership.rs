@@ -14,7 +14,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::data_centres::dc_of;
 use crate::world::events::Event;
 use crate::world::lifecycle::Death;
-use crate::world::observations::{Happening, Loss};
+use crate::world::observations::{LossKind, Observation};
 use crate::world::{World, handshakes};
 
 /// What a host is to its operator.
@@ -218,8 +218,8 @@ impl World {
                     .keys()
                     .map(|hint| hint.1.clone())
                     .collect();
-                let (before, loss) = (self.all_believed(other), Loss::Known);
-                losses.push(Happening::Lost {
+                let (before, loss) = (self.all_believed(other), LossKind::Known);
+                losses.push(Observation::Lost {
                     host: other,
                     before,
                     hints,
@@ -229,8 +229,8 @@ impl World {
         }
         let before = std::mem::replace(&mut self.ring, Arc::new(Ring::of(Arc::new(cluster))));
         self.trace.event(self.now_us, host, || changes(&before, &self.ring));
-        self.happenings.push(Happening::Moved);
-        self.happenings.append(&mut losses);
+        self.observations.push(Observation::Moved);
+        self.observations.append(&mut losses);
     }
 }
 

@@ -34,7 +34,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 
-use crate::coverage::{self, Coverage, Situation};
+use crate::coverage::{Coverage, Situation, SplitEvent};
 use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::world::events::{Alarm, Event};
@@ -42,7 +42,7 @@ use crate::world::handshakes::Handshakes;
 use crate::world::host::Host;
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
-use crate::world::observations::Happening;
+use crate::world::observations::Observation;
 use crate::world::queue::{PeriodicSync, Queue};
 use crate::world::trace::Trace;
 
@@ -62,7 +62,7 @@ pub(crate) struct World {
     /// A leader has dropped records of a feed for lack of space, and a checker has agreed.
     pub has_dropped_changes: bool,
     /// For the driver to look at after each event.
-    pub happenings: Vec<Happening>,
+    pub observations: Vec<Observation>,
     /// The buckets that stay, as they were founded.
     pub catalog: Arc<Catalog>,
     /// Where keys live, after the last change.
@@ -116,7 +116,7 @@ impl World {
             has_dropped_changes: false,
             setup,
             hosts,
-            happenings: Vec::new(),
+            observations: Vec::new(),
             catalog,
             ring,
             now_us: 0,
@@ -157,7 +157,7 @@ impl World {
                 self.hosts[host].disk.sync_in_background();
                 self.queue.push_sync(at_us + self.setup.disk.interval_us, host, boot);
             }
-            if !self.happenings.is_empty() {
+            if !self.observations.is_empty() {
                 self.now_us = at_us;
                 return Some(None);
             }
@@ -175,7 +175,7 @@ impl World {
     }
 
     /// Notes this for the coverage, if a split is under way.
-    pub(crate) fn split_meets(&mut self, event: coverage::Event) {
+    pub(crate) fn split_meets(&mut self, event: SplitEvent) {
         if self.ring.cluster().splits().next().is_some() {
             self.coverage.met.insert(Situation::SplitMeets(event));
         }
@@ -413,17 +413,17 @@ impl World {
                         self.hosts[host].requests.remove(&request),
                         "a request is answered once, by the node that got it"
                     );
-                    self.happenings.push(Happening::Replied(request, outcome));
+                    self.observations.push(Observation::Replied(request, outcome));
                 }
                 Effect::Published { .. } => {}
-                Effect::Presence(update) => self.hosts[host].told.on_update(update),
-                Effect::Topology(topology) => self.hosts[host].told.topology = topology,
+                Effect::Presence(update) => self.hosts[host].client_facts.on_update(update),
+                Effect::Topology(topology) => self.hosts[host].client_facts.topology = topology,
                 Effect::Reconnect { node } => {
                     let peer = self.index_of(node);
                     self.disconnect(host, peer);
                     self.connect(host, peer);
                 }
-                Effect::Notice(notice) => self.happenings.push(Happening::Noticed(host, notice)),
+                Effect::Notice(notice) => self.observations.push(Observation::Noticed(host, notice)),
                 Effect::Ring(ring) => self.on_ring(host, &ring),
             }
         }

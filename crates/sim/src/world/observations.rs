@@ -14,7 +14,7 @@ use crate::world::image::Records;
 
 /// Something that those outside a node can see, or that checkers must know.
 #[derive(Debug)]
-pub(crate) enum Happening {
+pub(crate) enum Observation {
     /// A client's request is answered.
     Replied(RequestId, Outcome),
     /// The node that had a client's request is gone.
@@ -38,7 +38,7 @@ pub(crate) enum Happening {
         /// Hints that it was believed to keep and has lost, as they were.
         hints: Vec<RecordKey>,
         /// What it knows of that.
-        loss: Loss,
+        loss: LossKind,
     },
     /// A node's notice to its operator.
     Noticed(usize, Notice),
@@ -48,7 +48,7 @@ pub(crate) enum Happening {
 
 /// What a host knows of what it has lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Loss {
+pub(crate) enum LossKind {
     /// It rebuilds, or knows that a record is damaged.
     Known,
     /// Its disk had lied about syncs: of synced buckets it knows nothing.

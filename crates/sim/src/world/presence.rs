@@ -15,14 +15,14 @@ pub(crate) type Table = BTreeMap<Bytes, Bytes>;
 
 /// What a node has reported in its effects.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct ClientFacts {
     /// Where clients are sent.
     pub topology: Arc<Topology>,
     /// Of its peers.
     pub tables: BTreeMap<NodeId, Table>,
 }
 
-impl Told {
+impl ClientFacts {
     pub(super) fn on_update(&mut self, update: Update) {
         let table = self.tables.entry(update.node).or_default();
         if update.is_reset {
@@ -41,7 +41,7 @@ impl World {
     /// A running host begins to serve clients, as a server does when it starts.
     pub(crate) fn serve_clients(&mut self, host: usize) {
         let (now, mut out) = (self.hosts[host].clock.now(self.now_us), Outbox::new());
-        self.hosts[host].told = Told::default();
+        self.hosts[host].client_facts = ClientFacts::default();
         let node = self.hosts[host].node.as_mut().expect("it runs");
         node.serve_clients(now, &format!("host{host}:7000"), &mut out);
         let deadline = node.next_deadline();

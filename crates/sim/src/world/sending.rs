@@ -65,7 +65,11 @@ impl World {
                 continue;
             }
             for (parcel, delay_us) in repeat_n(parcel, arrivals.len()).zip(arrivals) {
-                let event = match self.hosts[to].has_stranger.then(|| strangers_answer(&parcel)).flatten() {
+                let event = match self.hosts[to]
+                    .has_foreign_node
+                    .then(|| foreign_answer(&parcel))
+                    .flatten()
+                {
                     Some(answer) => Event::Deliver(from, node, answer),
                     None => Event::Deliver(to, self.hosts[from].id, parcel),
                 };
@@ -85,7 +89,7 @@ impl World {
 }
 
 /// A node of another cluster acknowledges a write.
-fn strangers_answer(parcel: &Parcel) -> Option<Parcel> {
+fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
     let Message::Write(write) = &envelope.message else {
         return None;

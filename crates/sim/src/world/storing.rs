@@ -12,7 +12,7 @@ use torc_core::protocol::effect::Input;
 use crate::world::World;
 use crate::world::disk::SyncMode;
 use crate::world::events::Event;
-use crate::world::observations::Happening;
+use crate::world::observations::Observation;
 
 /// How often a full disk is tried again.
 const FULL_RETRY_US: u64 = 100_000;
@@ -55,7 +55,8 @@ impl World {
     fn note_asked(&mut self, op: &StoreOp) {
         for (key, record) in records_of(op) {
             if record.as_siblings().is_some() {
-                self.happenings.push(Happening::Asked(key.clone(), Arc::clone(record)));
+                self.observations
+                    .push(Observation::Asked(key.clone(), Arc::clone(record)));
             }
         }
     }
@@ -96,16 +97,16 @@ impl World {
             self.schedule(at, Event::Synced(host, boot));
         }
         for (key, record) in batch.removed {
-            self.happenings.push(Happening::Removed(host, key, record));
+            self.observations.push(Observation::Removed(host, key, record));
         }
         for changed in batch.kept {
-            self.happenings.push(Happening::Kept(host, changed));
+            self.observations.push(Observation::Kept(host, changed));
         }
         for hint in batch.delivered {
-            self.happenings.push(Happening::Delivered(host, hint));
+            self.observations.push(Observation::Delivered(host, hint));
         }
         for changed in batch.changed {
-            self.happenings.push(Happening::Applied(host, changed));
+            self.observations.push(Observation::Applied(host, changed));
         }
         self.answer(host, batch.answers);
     }

@@ -10,7 +10,7 @@ pub(crate) struct Trace {
     hash: u64,
     steps: u64,
     kept: Option<Vec<VecDeque<String>>>,
-    befell: Vec<String>,
+    incidents: Vec<String>,
     steps_kept: usize,
 }
 
@@ -22,7 +22,7 @@ impl Trace {
             hash: 0xcbf2_9ce4_8422_2325,
             steps: 0,
             kept: (steps_kept > 0).then(|| vec![VecDeque::new(); hosts]),
-            befell: Vec::new(),
+            incidents: Vec::new(),
             steps_kept,
         }
     }
@@ -43,7 +43,7 @@ impl Trace {
         self.fold(digest_of_effect(effect));
         if self.kept.is_some() {
             if let Effect::Notice(notice) = effect {
-                self.befalls(at_us, host, &shorten(&format!("{notice:?}")));
+                self.note_incident(at_us, host, &shorten(&format!("{notice:?}")));
             }
             self.say(at_us, host, || format!("▶ {}", shorten(&format!("{effect:?}"))));
         }
@@ -54,19 +54,19 @@ impl Trace {
         self.fold(at_us ^ ((host as u64) << 48));
         if self.kept.is_some() {
             let words = words();
-            self.befalls(at_us, host, &words);
+            self.note_incident(at_us, host, &words);
             self.say(at_us, host, || format!("! {words}"));
         }
     }
 
     /// All that happened to the nodes and all that they noticed, from the start.
     #[must_use]
-    pub(crate) fn befell(&self) -> &[String] {
-        &self.befell
+    pub(crate) fn incidents(&self) -> &[String] {
+        &self.incidents
     }
 
-    fn befalls(&mut self, at_us: u64, host: usize, words: &str) {
-        self.befell
+    fn note_incident(&mut self, at_us: u64, host: usize, words: &str) {
+        self.incidents
             .push(format!("{:>12.6} host {host}: {words}", at_us as f64 / 1e6));
     }
 

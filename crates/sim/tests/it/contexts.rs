@@ -6,7 +6,7 @@ use torc_sim::run::run;
 fn how_often(words: &str, seed: u64) -> usize {
     let report = run(seed, 60);
     assert_eq!(report.violation, None, "cargo xtask repro {seed}");
-    report.befell.iter().filter(|line| line.contains(words)).count()
+    report.incidents.iter().filter(|line| line.contains(words)).count()
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
 
-use torc_sim::fault_free::Calm;
+use torc_sim::fault_free::FaultFreeCluster;
 use torc_sim::measure::groups::{Client, steps_for_a_write};
-use torc_sim::measure::placements::{ChangeRequest, World};
+use torc_sim::measure::placements::{ChangeRequest, PlannedCluster};
 use torc_sim::measure::rate::one_by_one;
 
 const REQUESTS: u64 = 10_000;
@@ -12,10 +12,10 @@ const REQUESTS: u64 = 10_000;
 #[test]
 fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three() {
     let [few, many] = [3, 100].map(|nodes| {
-        let mut calm = Calm::of_size(nodes, 1_024, 1);
+        let mut cluster = FaultFreeCluster::of_size(nodes, 1_024, 1);
         // The first requests share their time with what nodes do after a start.
-        one_by_one(&mut calm, REQUESTS, 10_000);
-        one_by_one(&mut calm, REQUESTS, 10_000) as f64 / REQUESTS as f64
+        one_by_one(&mut cluster, REQUESTS, 10_000);
+        one_by_one(&mut cluster, REQUESTS, 10_000) as f64 / REQUESTS as f64
     });
     assert!(many < few + 2.1, "{few} steps among three, {many} among a hundred");
 }
@@ -37,6 +37,6 @@ fn a_cluster_client_saves_the_hop_so_three_times_the_nodes_relieve_the_busiest_b
 #[test]
 fn a_node_that_joins_a_thousand_takes_its_share_and_nothing_else_moves() {
     // It has a capacity of 2 among 2,001. Its share of 3 x 4,096 replicas is 12.3.
-    let moves = World::new(1_000, 4_096).with(ChangeRequest::OneJoins).moves();
+    let moves = PlannedCluster::new(1_000, 4_096).with(ChangeRequest::OneJoins).moves();
     assert!((12..=13).contains(&moves), "{moves}");
 }

@@ -30,10 +30,10 @@ pub(crate) fn check(
         Some(other) => return Violation::new("grants", format!("a batch is planned as {other:?}")),
         None => &[],
     };
-    for (place, operation) in operations.iter().enumerate() {
+    for (position, operation) in operations.iter().enumerate() {
         let is_planned = commands
             .iter()
-            .any(|command| key_of(command) == place.to_string().as_bytes());
+            .any(|command| key_of(command) == position.to_string().as_bytes());
         if is_planned != grants.iter().any(|grant| covers(grant, operation)) {
             let fate = if is_planned { "planned" } else { "refused" };
             return Violation::new("grants", format!("{operation:?} is {fate} for the grants {grants:?}"));

@@ -4,13 +4,13 @@
 use torc_redis::{Memory, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::history::call::{Call, Fate, JOURNAL, Shape};
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::{Call, CallFate, JOURNAL, Shape};
 use crate::setup::Setup;
 
 /// Judges a call that has just ended.
-pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> Result<(), Violation> {
-    if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
+pub(crate) fn check_majority(call: &Call, raft: &RaftChecker, setup: &Setup) -> Result<(), Violation> {
+    if matches!(call.fate, CallFate::Unknown | CallFate::NotApplied) {
         return Ok(());
     }
     let needs_majority = setup.keeps_three_voters() && !matches!(call.shape, Shape::Stale);
@@ -20,7 +20,7 @@ pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> R
             format!("no other voter can have been asked so quickly: {call}"),
         );
     }
-    if !call.is_read() && members.log.last().map_or(0, |last| last.at_us) < call.began_us {
+    if !call.is_read() && raft.log.last().map_or(0, |last| last.at_us) < call.began_us {
         return Violation::new(
             "acknowledged",
             format!("its answer is in no entry, so a repeat would run: {call}"),
@@ -31,7 +31,7 @@ pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> R
 
 /// Judges a call in the language of Redis that has just ended.
 pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
-    let (Fate::Ran(place, answers), true) = (&call.fate, call.is_read()) else {
+    let (CallFate::Ran(position, answers), true) = (&call.fate, call.is_read()) else {
         return Ok(());
     };
     committed.change_leader();
@@ -40,11 +40,11 @@ pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Viol
     let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {
         panic!("the journal is a list")
     };
-    if *place > length as usize {
+    if *position > length as usize {
         return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
     }
-    let mut absent = call.orders.iter().zip(answers).filter(|pair| pair.1.is_empty());
-    if *place == length as usize && absent.any(|pair| committed.run(&["EXISTS", &pair.0.key]) != Reply::Integer(0)) {
+    let mut absent = call.commands.iter().zip(answers).filter(|pair| pair.1.is_empty());
+    if *position == length as usize && absent.any(|pair| committed.run(&["EXISTS", &pair.0.key]) != Reply::Integer(0)) {
         return Violation::new(
             "durable reads",
             format!("a key is absent, and no deletion is committed: {call}"),

@@ -10,12 +10,12 @@ use crate::consistent::views::views;
 use crate::world::World;
 
 #[derive(Default)]
-pub(crate) struct Shortages {
+pub(crate) struct FeedSpaceChecker {
     /// How many records each boot of each host has dropped.
     dropped: BTreeMap<(usize, u32), u64>,
 }
 
-impl Shortages {
+impl FeedSpaceChecker {
     /// Judges the last step of a host.
     pub(crate) fn check(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
         let this = &world.hosts[host];

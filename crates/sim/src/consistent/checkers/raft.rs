@@ -18,7 +18,7 @@ use crate::consistent::views::view;
 use crate::world::World;
 use crate::world::membership::Standing;
 
-pub(crate) struct Members {
+pub(crate) struct RaftChecker {
     /// Of its records in the store.
     bucket: BucketId,
     /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
@@ -51,7 +51,7 @@ pub(crate) struct Committed {
     digest: u64,
 }
 
-impl Members {
+impl RaftChecker {
     pub(crate) fn new(bucket: BucketId) -> Self {
         Self {
             bucket,
@@ -275,11 +275,11 @@ impl Members {
         if let Some(member_id) = self.member_ids.iter().find(|member_id| self.lost.contains(member_id)) {
             return Some(format!("{member_id:?} was lost, and still votes"));
         }
-        let is_sound =
+        let is_healthy =
             |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters_index);
         let is_weak = |host: &usize| {
             let view = view(*host, self.group(), world).filter(|view| view.voters.len() == replicas.len());
-            world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)
+            world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_healthy)
         };
         let weak = replicas.iter().map(|replica| world.index_of(*replica)).find(is_weak);
         let damaged = world

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_redis::{Job, JobBuilder, RedisReplies, Reply};
 
-use crate::consistent::history::redis_model::Order;
+use crate::consistent::history::redis_model::KeyCommand;
 
 pub(crate) const JOURNAL: &str = "journal";
 /// The list on which clients block.
@@ -21,7 +21,7 @@ pub(crate) struct Watch {
     pub key: String,
     pub revision: u64,
     /// The journal's length when the key was read.
-    pub place: usize,
+    pub position: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub(crate) enum Shape {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Fate {
+pub(crate) enum CallFate {
     Unknown,
     NotApplied,
     /// The journal's length, and the answers of the orders that ran.
@@ -53,13 +53,13 @@ pub(crate) struct Call {
     pub number: usize,
     pub host: usize,
     pub shape: Shape,
-    pub orders: Vec<Order>,
+    pub commands: Vec<KeyCommand>,
     /// A call to the pool has no orders. This describes its request and its answer.
     pub about: String,
     pub began_us: u64,
     /// `u64::MAX` while its fate is unknown.
     pub ended_us: u64,
-    pub fate: Fate,
+    pub fate: CallFate,
 }
 
 impl Call {
@@ -68,11 +68,11 @@ impl Call {
             number,
             host,
             shape,
-            orders: Vec::new(),
+            commands: Vec::new(),
             about: String::new(),
             began_us,
             ended_us: u64::MAX,
-            fate: Fate::Unknown,
+            fate: CallFate::Unknown,
         }
     }
 
@@ -100,9 +100,9 @@ impl Call {
                 &(ms as f64 / 1e3).to_string(),
             ]),
         }
-        self.orders.iter().for_each(|order| job.push(order.words()));
+        self.commands.iter().for_each(|command| job.push(command.words()));
         if let Shape::Watch = self.shape {
-            job.push(["TORC.WATCH", &self.orders[0].key]);
+            job.push(["TORC.WATCH", &self.commands[0].key]);
         }
         job.finish()
     }
@@ -117,15 +117,17 @@ impl Call {
         };
         if let [Reply::Array(inner)] = &mut replies[..] {
             replies = std::mem::take(inner);
-            assert_eq!(replies.len(), 1 + self.orders.len(), "a transaction runs as a whole");
+            assert_eq!(replies.len(), 1 + self.commands.len(), "a transaction runs as a whole");
         }
         let error = replies.pop_if(|last| matches!(last, Reply::Error(_)));
         self.ended_us = now_us;
         self.fate = match &replies[..] {
-            [] => Fate::NotApplied,
-            [Reply::Nil | Reply::NilArray] => Fate::Nil,
-            [element @ Reply::Bulk(_)] => Fate::Popped(numbers(element)[0]),
-            [Reply::Integer(place), rest @ ..] => Fate::Ran(*place as usize, rest.iter().map(numbers).collect()),
+            [] => CallFate::NotApplied,
+            [Reply::Nil | Reply::NilArray] => CallFate::Nil,
+            [element @ Reply::Bulk(_)] => CallFate::Popped(numbers(element)[0]),
+            [Reply::Integer(position), rest @ ..] => {
+                CallFate::Ran(*position as usize, rest.iter().map(numbers).collect())
+            }
             other => panic!("{self} is answered with {other:?}"),
         };
         error.map(|error| format!("{error:?}"))
@@ -141,13 +143,13 @@ impl fmt::Display for Call {
             fate,
             ..
         } = self;
-        let orders: Vec<String> = self.orders.iter().map(Order::to_string).collect();
+        let commands: Vec<String> = self.commands.iter().map(KeyCommand::to_string).collect();
         write!(
             f,
-            "call {number} at host {host}, {:.6} s: {shape:?} {orders:?} -> {fate:?}",
+            "call {number} at host {host}, {:.6} s: {shape:?} {commands:?} -> {fate:?}",
             self.began_us as f64 / 1e6
         )?;
-        if *fate != Fate::Unknown {
+        if *fate != CallFate::Unknown {
             write!(f, " at {:.6} s", self.ended_us as f64 / 1e6)?;
         }
         if !self.about.is_empty() {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
 
 /// The time during which the journal had one length.
 #[derive(Default)]
@@ -32,13 +32,13 @@ pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'
     let mut ran = BTreeSet::new();
     let mut silent_pops = calls
         .iter()
-        .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == Fate::Unknown);
+        .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == CallFate::Unknown);
     for &item in journal {
         let call = match usize::try_from(item) {
             Ok(number) => calls.get(number),
             Err(_) => calls
                 .iter()
-                .find(|call| call.fate == Fate::Popped(item))
+                .find(|call| call.fate == CallFate::Popped(item))
                 .or_else(|| silent_pops.next()),
         };
         let Some(call) = call else {
@@ -47,7 +47,7 @@ pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'
         if !ran.insert(call.number) {
             return Violation::new("once", format!("it ran twice: {call}"));
         }
-        if matches!(call.fate, Fate::NotApplied | Fate::Nil) {
+        if matches!(call.fate, CallFate::NotApplied | CallFate::Nil) {
             return Violation::new("outcomes", format!("it was refused, and ran: {call}"));
         }
         turns.push(Turn {
@@ -57,13 +57,16 @@ pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'
     }
     for call in calls {
         let is_kept = match call.fate {
-            Fate::Ran(place, _) if matches!(call.shape, Shape::Stale) => {
-                turns.get_mut(place).map(|turn| turn.stale_reads.push(call)).is_some()
+            CallFate::Ran(position, _) if matches!(call.shape, Shape::Stale) => turns
+                .get_mut(position)
+                .map(|turn| turn.stale_reads.push(call))
+                .is_some(),
+            CallFate::Ran(position, _) if call.is_read() => {
+                turns.get_mut(position).map(|turn| turn.reads.push(call)).is_some()
             }
-            Fate::Ran(place, _) if call.is_read() => turns.get_mut(place).map(|turn| turn.reads.push(call)).is_some(),
-            Fate::Ran(place, _) => journal.get(place - 1) == Some(&(call.number as i64)),
-            Fate::Popped(_) => ran.contains(&call.number),
-            Fate::Unknown | Fate::NotApplied | Fate::Nil => true,
+            CallFate::Ran(position, _) => journal.get(position - 1) == Some(&(call.number as i64)),
+            CallFate::Popped(_) => ran.contains(&call.number),
+            CallFate::Unknown | CallFate::NotApplied | CallFate::Nil => true,
         };
         if !is_kept {
             return Violation::new("durability", format!("the journal lacks what was answered: {call}"));

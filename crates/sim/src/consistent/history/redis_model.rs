@@ -9,14 +9,14 @@ use crate::setup::consistent::DRIFT_PPM_MAX;
 
 /// One command on one key.
 #[derive(Clone, Debug)]
-pub(crate) struct Order {
+pub(crate) struct KeyCommand {
     /// Its words. `K` stands for the key, and `A` and `B` for the numbers.
     pub form: &'static str,
     pub key: String,
     pub numbers: [i64; 2],
 }
 
-impl Order {
+impl KeyCommand {
     pub(crate) fn new(form: &'static str, key: &str, a: i64, b: i64) -> Self {
         Self {
             form,
@@ -36,7 +36,7 @@ impl Order {
     }
 }
 
-impl fmt::Display for Order {
+impl fmt::Display for KeyCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.words().join(" "))
     }
@@ -57,7 +57,7 @@ pub(crate) struct KeyType {
 }
 
 /// `A` is a value, a member, an owner or a token. `B` is a ttl in milliseconds.
-pub(crate) const KINDS: [KeyType; 6] = [
+pub(crate) const KEY_TYPES: [KeyType; 6] = [
     KeyType {
         prefix: "register",
         read: "GET K",
@@ -106,7 +106,7 @@ pub(crate) const KINDS: [KeyType; 6] = [
 
 /// One state of a key.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Key {
+pub(crate) struct KeyState {
     /// The value or the elements; none if the key is absent.
     pub items: Vec<i64>,
     /// It may expire from this true time on.
@@ -115,15 +115,15 @@ pub(crate) struct Key {
     token: Option<i64>,
 }
 
-impl Key {
+impl KeyState {
     /// Runs a command that was sent at `began_us`. The server chooses tokens: `token` is the one that the client was
     /// given.
-    pub(crate) fn run(&mut self, order: &Order, began_us: u64, token: Option<i64>) -> Vec<i64> {
-        let [a, ttl_ms] = order.numbers;
+    pub(crate) fn run(&mut self, command: &KeyCommand, began_us: u64, token: Option<i64>) -> Vec<i64> {
+        let [a, ttl_ms] = command.numbers;
         let ttl = Some(began_us + ttl_ms as u64 * 1_000_000_000 / (1_000_000 + DRIFT_PPM_MAX));
         let first = self.items.first().copied();
         let flag = |is_so| vec![i64::from(is_so)];
-        let answer = match order.form {
+        let answer = match command.form {
             "GET K" | "LRANGE K 0 -1" | "SMEMBERS K" | "ZRANGE K 0 -1" => self.items.clone(),
             "SET K A NX" | "SET K A NX PX B" if first.is_some() => vec![],
             "SET K A XX" | "LPOP K" | "ZPOPMIN K" if first.is_none() => vec![],

@@ -12,9 +12,9 @@ use torc_txn::names::{Home, home_of};
 use torc_txn::slots::SlotRange;
 
 use crate::checkers::{Violation, bounds, moving};
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::record_names::LEDGER;
-use crate::consistent::run::Run;
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::record_names::TRANSACTIONS;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::{view, views};
 use crate::world::membership::Standing;
@@ -22,7 +22,7 @@ use crate::world::membership::Standing;
 /// By name.
 pub(crate) type Records = BTreeMap<Name, Bytes>;
 
-impl<W: Workload> Run<W> {
+impl<W: Workload> ConsistentRun<W> {
     /// Fails with the property `rest` or `expiry` if it is too early.
     pub(super) fn judge(&mut self) -> Result<(), Violation> {
         self.world.dial();
@@ -32,33 +32,31 @@ impl<W: Workload> Run<W> {
                 self.world.scrub(host);
             }
         }
-        if self.members.log.is_empty() {
+        if self.first_group.log.is_empty() {
             W::found(self, hosts[0])?;
         }
-        self.groups().try_for_each(|members| self.check_rest(members))?;
+        self.groups().try_for_each(|raft| self.check_rest(raft))?;
         W::judge(self, &hosts)
     }
 
-    fn check_rest(&self, members: &Members) -> Result<(), Violation> {
+    fn check_rest(&self, raft: &RaftChecker) -> Result<(), Violation> {
         let world = &self.world;
-        let unrest = members
-            .weakness(members.log.len() as u64, world)
+        let unrest = raft
+            .weakness(raft.log.len() as u64, world)
             .or_else(|| moving::unrest(world));
         if let Some(why) = unrest.or(bounds::check_rest(world).err().map(|found| found.what)) {
             return Violation::new("rest", why);
         }
         for host in world.standing(Standing::Wanted) {
-            let (disk, is_voter) = (&world.hosts[host].disk, members.voters.contains(&world.hosts[host].id));
+            let (disk, is_voter) = (&world.hosts[host].disk, raft.voters.contains(&world.hosts[host].id));
             let has_log = disk
                 .durable()
                 .logs
-                .get(&members.group())
+                .get(&raft.group())
                 .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
-            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == members.group() || !world.setup.kind.is_split();
-            match view(host, members.group(), world).and_then(|view| view.copy) {
-                Some(copy) if is_voter && copy.stored == copy.last => {
-                    members.check_records(host, copy.stored, world)?
-                }
+            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == raft.group() || !world.setup.kind.is_split();
+            match view(host, raft.group(), world).and_then(|view| view.copy) {
+                Some(copy) if is_voter && copy.stored == copy.last => raft.check_records(host, copy.stored, world)?,
                 None if !has_log && !disk.applied().keys().any(is_own) => {}
                 _ if is_voter => return Violation::new("rest", format!("host {host} has not applied its log")),
                 _ => return Violation::new("rest", format!("host {host} is no replica, and keeps a log or records")),
@@ -70,8 +68,8 @@ impl<W: Workload> Run<W> {
     /// The records of each group. After a rescue no log is followed, so they are those on its leader's disk.
     pub(crate) fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
         if self.checks_raft {
-            let of_log = |members: &Members| (members.group(), members.records.records.clone());
-            let kept = self.groups().filter(|members| !self.was_replaced(members));
+            let of_log = |raft: &RaftChecker| (raft.group(), raft.records.records.clone());
+            let kept = self.groups().filter(|raft| !self.was_replaced(raft));
             return Ok(kept.map(of_log).collect());
         }
         let of_leader = |group: GroupId| {
@@ -113,7 +111,7 @@ impl<W: Workload> Run<W> {
             let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
             let mut names = records.keys();
-            if let Some(name) = names.find(|name| name.starts_with(LEDGER) || is_foreign(name)) {
+            if let Some(name) = names.find(|name| name.starts_with(TRANSACTIONS) || is_foreign(name)) {
                 return Violation::new("rest", format!("the group of {slots} still has {name:?}"));
             }
         }

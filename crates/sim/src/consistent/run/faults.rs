@@ -7,20 +7,20 @@
 use torc_core::base::id::{CLUSTER_GROUP, GroupId};
 use torc_core::cluster::group_view::MemberView;
 
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::run::Run;
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::view;
-use crate::coverage::{self, Harm};
+use crate::coverage::{Harm, SplitEvent};
 use crate::setup::FaultKind;
 use crate::world::events::{Alarm, Event};
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 
 /// Recognizes such a moment from a member's view before and after a step.
-pub(crate) type Moment = fn(MemberView, MemberView) -> bool;
+pub(crate) type Trigger = fn(MemberView, MemberView) -> bool;
 
-const MOMENTS: [Moment; 8] = [
+const TRIGGERS: [Trigger; 8] = [
     |before, after| after.is_leading && after.last > before.last,
     |before, after| after.is_leading && after.committed > before.committed,
     |before, after| after.is_leading && !before.is_leading,
@@ -31,7 +31,7 @@ const MOMENTS: [Moment; 8] = [
     |_, after| !after.is_caught_up,
 ];
 
-impl<W: Workload> Run<W> {
+impl<W: Workload> ConsistentRun<W> {
     /// The time for the next fault has come.
     pub(super) fn on_fault(&mut self) {
         if self.world.now_us >= self.world.setup.hostile_us {
@@ -48,7 +48,7 @@ impl<W: Workload> Run<W> {
         }
         let anybody = self.rng.index(self.world.hosts.len());
         match self.rng.below(5) {
-            0 | 1 => self.ambushes.push(self.rng.pick(&MOMENTS)),
+            0 | 1 => self.ambushes.push(self.rng.pick(&TRIGGERS)),
             2 => self.strike(self.leader().unwrap_or(anybody)),
             _ => self.strike(anybody),
         }
@@ -60,7 +60,7 @@ impl<W: Workload> Run<W> {
         let (host, now_us) = (self.rng.index(self.world.hosts.len()), self.world.now_us);
         let for_us = self.rng.between(7_000_000, 14_000_000);
         self.absence_until_us = now_us + for_us;
-        let groups = Vec::from_iter(self.groups().map(Members::group));
+        let groups = Vec::from_iter(self.groups().map(RaftChecker::group));
         let group = match self.rng.below(5) {
             0 | 1 => return self.world.kill(host, Death::Process, for_us),
             2 | 3 => CLUSTER_GROUP,
@@ -77,7 +77,11 @@ impl<W: Workload> Run<W> {
             self.cut_off_in(group, host);
             self.strike_split(group, host);
         }
-        if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
+        if let Some(at) = self
+            .ambushes
+            .iter()
+            .position(|is_triggered| is_triggered(before, after))
+        {
             self.ambushes.swap_remove(at);
             let victim = self.leader().filter(|_| self.rng.percent(30));
             self.strike(victim.unwrap_or(host));
@@ -91,7 +95,7 @@ impl<W: Workload> Run<W> {
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.group_cuts);
         if per_mille > 0 && now_us < setup.hostile_us && self.rng.below(1_000) < per_mille {
             let until_us = now_us + self.rng.between(500_000, 5_000_000);
-            self.note_harm(Harm::IsCutOff, self.stages_at(host, |members| members.group() == group));
+            self.note_harm(Harm::IsCutOff, self.stages_at(host, |raft| raft.group() == group));
             self.world.network.group_cuts.insert((host, group), until_us);
             (self.world.trace).event(now_us, host, || format!("is cut off in {group:?} until {until_us}"));
         }
@@ -115,7 +119,7 @@ impl<W: Workload> Run<W> {
                 let until_us = now_us + self.rng.between(500_000, 5_000_000);
                 (self.world.network.group_cuts).extend((0..hosts).map(|host| ((host, CLUSTER_GROUP), until_us)));
                 (self.world.trace).event(now_us, host, || format!("the cluster group is down until {until_us}"));
-                self.world.split_meets(coverage::Event::ClusterGroupDown);
+                self.world.split_meets(SplitEvent::ClusterGroupDown);
             }
             1 | 2 => {
                 let anybody = self.rng.index(hosts);
@@ -144,7 +148,7 @@ impl<W: Workload> Run<W> {
         let is_clearing = disk
             .durable()
             .logs
-            .get(&self.members.group())
+            .get(&self.first_group.group())
             .is_some_and(|log| log.head.len() == 1);
         if is_clearing && self.world.now_us < setup.hostile_us && !setup.is_calm() && self.rng.percent(3) {
             self.world.kill(host, Death::Machine, 10_000);
@@ -153,7 +157,7 @@ impl<W: Workload> Run<W> {
 
     fn leader(&self) -> Option<usize> {
         // Faults aim at one group after another.
-        let turn = (self.world.now_us / 100_000) as usize % (1 + self.siblings.len());
+        let turn = (self.world.now_us / 100_000) as usize % (1 + self.other_groups.len());
         let group = self.groups().nth(turn)?.group();
         let leadership = |host| {
             Some((
@@ -180,7 +184,7 @@ impl<W: Workload> Run<W> {
             FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.is_harmed() => {}
             FaultKind::Wipe if self.world.hosts[host].node.is_some() && self.world.is_ring_known_beside(host) => {
                 self.world.kill(host, Death::Wipe, down_us);
-                self.world.split_meets(coverage::Event::LostDisk);
+                self.world.split_meets(SplitEvent::LostDisk);
                 self.note_loss(host);
             }
             FaultKind::Restore => self.restore(down_us),
@@ -200,7 +204,7 @@ impl<W: Workload> Run<W> {
             }
         }
         if kind == FaultKind::PowerLoss {
-            self.world.split_meets(coverage::Event::PowerLoss);
+            self.world.split_meets(SplitEvent::PowerLoss);
         }
         if self.world.hosts[host].node.is_none() {
             self.note_harm(Harm::Dies, stages);
@@ -224,7 +228,7 @@ impl<W: Workload> Run<W> {
         if is_possible && world.standing(Standing::Wanted).all(remembers) {
             world.restore(host, down_us);
             if world.hosts[host].node.is_none() {
-                world.split_meets(coverage::Event::RestoredDisk);
+                world.split_meets(SplitEvent::RestoredDisk);
             }
             self.note_loss(host);
         }
@@ -249,9 +253,9 @@ impl<W: Workload> Run<W> {
             let damaged = GroupId::of(first.bucket())..=GroupId::of(last.unwrap_or(first).bucket());
             self.note_harm(
                 Harm::HasDamage,
-                self.stages_at(host, |members| damaged.contains(&members.group())),
+                self.stages_at(host, |raft| damaged.contains(&raft.group())),
             );
-            self.groups_mut().for_each(Members::on_harm);
+            self.groups_mut().for_each(RaftChecker::on_harm);
             if self.rng.percent(60) {
                 self.world.scrub(host);
             }
@@ -260,7 +264,7 @@ impl<W: Workload> Run<W> {
 
     fn note_loss(&mut self, host: usize) {
         let node = self.world.hosts[host].id;
-        self.groups_mut().for_each(|members| members.on_loss(host, node));
-        self.groups_mut().for_each(Members::on_harm);
+        self.groups_mut().for_each(|raft| raft.on_loss(host, node));
+        self.groups_mut().for_each(RaftChecker::on_harm);
     }
 }

@@ -13,10 +13,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use torc_core::base::id::GroupId;
 
 use crate::checkers::{Violation, damage};
-use crate::consistent::checkers::feed_space::Shortages;
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::feed_space::FeedSpaceChecker;
+use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::Call;
-use crate::consistent::run::faults::Moment;
+use crate::consistent::run::faults::Trigger;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::views;
 use crate::faults::Faults;
@@ -28,7 +28,7 @@ use crate::world::World;
 use crate::world::events::{Alarm, Event};
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
-use crate::world::observations::Happening;
+use crate::world::observations::Observation;
 
 const STREAM: u64 = 42;
 /// The time that the group has to converge after the last fault, in microseconds.
@@ -37,18 +37,18 @@ const REST_US_MAX: u64 = 200_000_000;
 const STEPS_MAX: u64 = 1_000_000;
 
 /// A seed being run.
-pub(crate) struct Run<W> {
+pub(crate) struct ConsistentRun<W> {
     pub world: World,
     pub clients: W,
     /// Of the bucket's first group.
-    pub members: Members,
+    pub first_group: RaftChecker,
     /// Of its others.
-    siblings: BTreeMap<GroupId, Members>,
-    shortages: Shortages,
+    other_groups: BTreeMap<GroupId, RaftChecker>,
+    feed_space: FeedSpaceChecker,
     faults: Faults,
     operator: Operator,
     pub rng: Rng,
-    ambushes: Vec<Moment>,
+    ambushes: Vec<Trigger>,
     /// See [`GroupPlan::idle_us`].
     idle_until_us: u64,
     /// The last long absence ends then.
@@ -60,17 +60,17 @@ pub(crate) struct Run<W> {
 pub(crate) fn run_with<W: Workload>(
     plan: &GroupPlan,
     mut world: World,
-    tells_trace: bool,
-    play: fn(&mut Run<W>) -> Result<(), Violation>,
+    keeps_trace: bool,
+    play: fn(&mut ConsistentRun<W>) -> Result<(), Violation>,
 ) -> Report {
     let until_us = world.setup.hostile_us;
     world
         .hosts
         .iter_mut()
         .for_each(|host| host.disk.page_records_max = plan.page_records_max);
-    let mut run = Run {
+    let mut run = ConsistentRun {
         clients: W::begin(plan, &mut world),
-        members: Members::new(world.setup.called_bucket()),
+        first_group: RaftChecker::new(world.setup.called_bucket()),
         faults: Faults::new(&mut world, until_us),
         operator: Operator::new(&mut world, until_us),
         rng: Rng::new(world.setup.seed, STREAM),
@@ -78,27 +78,27 @@ pub(crate) fn run_with<W: Workload>(
         idle_until_us: plan.idle_us,
         absence_until_us: 0,
         checks_raft: true,
-        siblings: BTreeMap::new(),
-        shortages: Shortages::default(),
+        other_groups: BTreeMap::new(),
+        feed_space: FeedSpaceChecker::default(),
         world,
     };
     let ended = catch_unwind(AssertUnwindSafe(|| play(&mut run)));
     let groups = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", views(host, &run.world)));
     let lines = run.clients.calls().iter().map(Call::to_string).chain(groups);
-    let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
+    let trace = keeps_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
     Report::of(&run.world, ended, trace.into_iter().collect())
 }
 
-impl<W: Workload> Run<W> {
+impl<W: Workload> ConsistentRun<W> {
     pub(crate) fn play(&mut self) -> Result<(), Violation> {
         if self.idle_until_us > 0 {
-            self.let_times_part()?;
+            self.let_group_times_diverge()?;
         }
-        self.go_on_for(self.world.setup.hostile_us - self.world.now_us)?;
+        self.run_for(self.world.setup.hostile_us - self.world.now_us)?;
         self.stop_faults();
         let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
-            self.go_on_for(1_000_000)?;
+            self.run_for(1_000_000)?;
             match self.judge() {
                 Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
                 verdict => return verdict,
@@ -108,8 +108,8 @@ impl<W: Workload> Run<W> {
 
     /// Founds the groups, and lets hours pass in which every other host is down. A group's time stands still there, so
     /// it goes on from one value or the other, as the next election turns out.
-    fn let_times_part(&mut self) -> Result<(), Violation> {
-        self.go_on_for(3_000_000)?;
+    fn let_group_times_diverge(&mut self) -> Result<(), Violation> {
+        self.run_for(3_000_000)?;
         let idle_us = self.idle_until_us - self.world.now_us;
         for host in 0..self.world.hosts.len() {
             match host % 2 {
@@ -126,9 +126,9 @@ impl<W: Workload> Run<W> {
         (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
     }
 
-    pub(crate) fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+    pub(crate) fn run_for(&mut self, us: u64) -> Result<(), Violation> {
         let until_us = self.world.now_us + us;
-        self.look()?;
+        self.check_effects()?;
         while let Some(alarm) = self.world.advance(until_us) {
             match alarm {
                 Some(alarm @ (Alarm::Fault | Alarm::Ring | Alarm::Tend)) if self.world.now_us < self.idle_until_us => {
@@ -139,9 +139,9 @@ impl<W: Workload> Run<W> {
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
                 Some(Alarm::Ring) => self.change_ring(),
                 Some(Alarm::Tend) => self.tend(),
-                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::Leaver(..) | Alarm::Gc) | None => {}
+                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::AbandonedKeys(..) | Alarm::Gc) | None => {}
             }
-            self.look()?;
+            self.check_effects()?;
             if self.world.trace.steps() > STEPS_MAX {
                 return Violation::new("bounds", format!("the run has taken {STEPS_MAX} steps and goes on"));
             }
@@ -149,66 +149,71 @@ impl<W: Workload> Run<W> {
         Ok(())
     }
 
-    pub(crate) fn groups(&self) -> impl Iterator<Item = &Members> {
-        [&self.members].into_iter().chain(self.siblings.values())
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &RaftChecker> {
+        [&self.first_group].into_iter().chain(self.other_groups.values())
     }
 
-    fn groups_mut(&mut self) -> impl Iterator<Item = &mut Members> {
-        [&mut self.members].into_iter().chain(self.siblings.values_mut())
+    fn groups_mut(&mut self) -> impl Iterator<Item = &mut RaftChecker> {
+        [&mut self.first_group]
+            .into_iter()
+            .chain(self.other_groups.values_mut())
     }
 
     /// True for the child of a split that was reassigned: it has left the map, and has never committed an entry.
-    fn was_replaced(&self, members: &Members) -> bool {
+    fn was_replaced(&self, raft: &RaftChecker) -> bool {
         let mapped = self
             .world
             .ring
             .cluster()
             .all_groups_of(self.world.setup.called_bucket());
-        members.log.is_empty() && !mapped.contains(&members.group())
+        raft.log.is_empty() && !mapped.contains(&raft.group())
     }
 
     /// True if the loss of a disk could cost some group its majority.
     fn is_harmed(&self) -> bool {
         let mut children = self.world.ring.cluster().splits().map(|(_, child, _)| child);
-        let is_harmed = |members: &Members| members.harmed_at.is_some() && !self.was_replaced(members);
-        self.groups().any(is_harmed) || children.any(|child| !self.siblings.contains_key(&child))
+        let is_harmed = |raft: &RaftChecker| raft.harmed_at.is_some() && !self.was_replaced(raft);
+        self.groups().any(is_harmed) || children.any(|child| !self.other_groups.contains_key(&child))
     }
 
     fn tend(&mut self) {
         self.operator.tend(&mut self.world);
         self.note_recoveries();
-        self.look_for_situations();
+        self.note_situations();
     }
 
     fn note_recoveries(&mut self) {
         let world = &self.world;
         let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
         if self.checks_raft && lost.all(|host| world.is_removed(host)) {
-            self.members.tend(world);
-            self.siblings.values_mut().for_each(|members| members.tend(world));
+            self.first_group.tend(world);
+            self.other_groups.values_mut().for_each(|raft| raft.tend(world));
         }
     }
 
     /// Checks the effects of the last event.
-    fn look(&mut self) -> Result<(), Violation> {
+    fn check_effects(&mut self) -> Result<(), Violation> {
         while let Some(host) = self.world.take_stepped() {
-            self.shortages.check(host, &mut self.world)?;
+            self.feed_space.check(host, &mut self.world)?;
             if !self.checks_raft {
                 continue;
             }
             let mut views = BTreeMap::from_iter(views(host, &self.world).into_iter().map(|view| (view.id, view)));
-            for &group in views.keys().filter(|group| **group != self.members.group()) {
-                self.siblings
+            for &group in views.keys().filter(|group| **group != self.first_group.group()) {
+                self.other_groups
                     .entry(group)
-                    .or_insert_with(|| self.members.sibling(group));
+                    .or_insert_with(|| self.first_group.sibling(group));
             }
             let mut changes = Vec::new();
-            for members in [&mut self.members].into_iter().chain(self.siblings.values_mut()) {
+            for raft in [&mut self.first_group]
+                .into_iter()
+                .chain(self.other_groups.values_mut())
+            {
                 // A node that has restarted may know an older map.
-                let view = views.remove(&members.group());
+                let view = views.remove(&raft.group());
                 if view.is_some() || !self.world.setup.kind.is_split() {
-                    let change = members.check(host, view, &mut self.world)?;
-                    changes.extend(change.map(|change| (members.group(), change)));
+                    let change = raft.check(host, view, &mut self.world)?;
+                    changes.extend(change.map(|change| (raft.group(), change)));
                 }
             }
             changes
@@ -216,13 +221,13 @@ impl<W: Workload> Run<W> {
                 .for_each(|(group, (before, after))| self.on_change(host, group, before, after));
             self.interrupt_clearing(host);
         }
-        for happening in std::mem::take(&mut self.world.happenings) {
-            match happening {
-                Happening::Replied(request, outcome) => {
-                    (self.clients).on_reply(request, &outcome, &mut self.members, &mut self.world)?;
+        for observation in std::mem::take(&mut self.world.observations) {
+            match observation {
+                Observation::Replied(request, outcome) => {
+                    (self.clients).on_reply(request, &outcome, &mut self.first_group, &mut self.world)?;
                 }
-                Happening::HungUp(request) => self.clients.on_hung_up(request, &self.members, &mut self.world)?,
-                Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
+                Observation::HungUp(request) => self.clients.on_hung_up(request, &self.first_group, &mut self.world)?,
+                Observation::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
                 _ => {}
             }
         }

@@ -11,11 +11,11 @@ use torc_txn::groups::slots_in;
 use torc_txn::names::{Home, home_of};
 
 use crate::checkers::{Violation, bounds, moving};
-use crate::consistent::checkers::raft::{Committed, Members};
+use crate::consistent::checkers::raft::{Committed, RaftChecker};
 use crate::consistent::run::workload::Workload;
-use crate::consistent::run::{REST_US_MAX, Run};
+use crate::consistent::run::{ConsistentRun, REST_US_MAX};
 use crate::consistent::views::{view, views};
-use crate::coverage::{Event, Loss, Situation};
+use crate::coverage::{RescueLoss, Situation, SplitEvent};
 use crate::world::membership::Standing;
 
 /// The nodes have answered an operator's questions after so many microseconds.
@@ -36,41 +36,41 @@ pub(crate) struct Remains {
 }
 
 impl Remains {
-    pub(crate) fn loss(&self) -> Loss {
+    pub(crate) fn loss(&self) -> RescueLoss {
         if !self.incomplete.is_empty() {
-            Loss::Records
+            RescueLoss::Records
         } else if self.intact_until_us < u64::MAX {
-            Loss::LatestWrites
+            RescueLoss::LatestWrites
         } else {
-            Loss::Nothing
+            RescueLoss::Nothing
         }
     }
 }
 
 /// Judges a rescued cluster whose hosts are at rest. It fails with the property `rest` or `expiry` if it is too early.
-pub(crate) type Judge<W> = fn(&mut Run<W>, &[usize], &Remains) -> Result<(), Violation>;
+pub(crate) type Judge<W> = fn(&mut ConsistentRun<W>, &[usize], &Remains) -> Result<(), Violation>;
 
-impl<W: Workload> Run<W> {
+impl<W: Workload> ConsistentRun<W> {
     pub(crate) fn play_rescue(&mut self, judge: Judge<W>) -> Result<(), Violation> {
         let (hostile_us, count) = (self.world.setup.hostile_us, self.world.hosts.len());
         let first = self.rng.index(count);
         let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
         let soonest_us = self.rng.below(hostile_us / 2);
-        self.go_on_for(soonest_us)?;
+        self.run_for(soonest_us)?;
         // It misses whole splits, and comes back when the others have gone.
         let absence_us = u64::from(self.rng.percent(40)) * self.rng.below(hostile_us / 2);
         if absence_us > 0 {
             self.world.pause(survivor, hostile_us);
-            self.go_on_for(absence_us)?;
+            self.run_for(absence_us)?;
         }
         while self.world.ring.cluster().splits().next().is_none() && self.world.now_us < hostile_us {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         if self.world.setup.seed % 4 == 2 {
             self.miss_child(survivor)?;
         }
         let into_split_us = self.rng.below(1_500_000);
-        self.go_on_for(into_split_us)?;
+        self.run_for(into_split_us)?;
         let mut remains = self.lose(lost);
         let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
@@ -93,7 +93,7 @@ impl<W: Workload> Run<W> {
             if self.world.ring.cluster().descriptor(child).is_some() {
                 self.world.network.group_cuts.insert((survivor, child), u64::MAX);
             }
-            self.go_on_for(2_000)?;
+            self.run_for(2_000)?;
         }
         Ok(())
     }
@@ -102,17 +102,17 @@ impl<W: Workload> Run<W> {
     fn lose(&mut self, lost: [usize; 2]) -> Remains {
         (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
         lost.into_iter().for_each(|host| self.world.destroy(host));
-        self.world.split_meets(Event::Rescue);
-        let survivors = Vec::from_iter(self.world.standing(Standing::Wanted));
-        let kept = |members: &Members| {
-            let copies = (survivors.iter()).filter_map(|host| view(*host, members.group(), &self.world)?.copy);
+        self.world.split_meets(SplitEvent::Rescue);
+        let surviving_hosts = Vec::from_iter(self.world.standing(Standing::Wanted));
+        let kept = |raft: &RaftChecker| {
+            let copies = (surviving_hosts.iter()).filter_map(|host| view(*host, raft.group(), &self.world)?.copy);
             let committed = copies.filter(|copy| copy.is_caught_up).map(|copy| copy.committed);
             committed.max().unwrap_or(0) as usize
         };
-        let first_loss_us = |members: &Members| members.log.get(kept(members)).map(|lost| lost.at_us);
-        let lacks_shared = self.groups().any(|members| {
-            let has_slots = members.group() == self.members.group();
-            changes_shared_records(members, kept(members), has_slots)
+        let first_loss_us = |raft: &RaftChecker| raft.log.get(kept(raft)).map(|lost| lost.at_us);
+        let lacks_shared = self.groups().any(|raft| {
+            let has_slots = raft.group() == self.first_group.group();
+            changes_shared_records(raft, kept(raft), has_slots)
         });
         let cluster = self.world.ring.cluster();
         let era_of = |group| Some((group, cluster.descriptor(group)?.era));
@@ -133,7 +133,7 @@ impl<W: Workload> Run<W> {
         let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
         self.world.dial();
         self.world.step(host, Input::LookAtGroups);
-        self.go_on_for(CENSUS_US)?;
+        self.run_for(CENSUS_US)?;
         // As the docs say, the lost nodes are removed first.
         let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
         for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
@@ -150,14 +150,14 @@ impl<W: Workload> Run<W> {
                 self.world.step(host, Input::Propose(Box::new(rescue.command)));
             }
         }
-        self.go_on_for(CENSUS_US)
+        self.run_for(CENSUS_US)
     }
 
     /// The survivor's log. Its last entries may never have been committed, and the rescue commits them.
     fn log_of(&self, group: GroupId, rescue: &Rescue) -> Vec<Entry> {
         let disk = &self.world.hosts[self.world.index_of(rescue.survivor)].disk;
-        let members = self.groups().find(|members| members.group() == group);
-        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.entry.clone());
+        let raft = self.groups().find(|raft| raft.group() == group);
+        let committed = |index: u64| Some(raft?.log.get(index as usize - 1)?.entry.clone());
         let own = |index| disk.asked_entry(group, index).and_then(Entry::from_bytes);
         Vec::from_iter((1..=rescue.last).filter_map(|index| own(index).or_else(|| committed(index))))
     }
@@ -177,12 +177,12 @@ impl<W: Workload> Run<W> {
 
 /// True if an entry after so many changes a record that all groups have. What a split copies into a new group does not
 /// count, since a rescue can copy that again.
-fn changes_shared_records(members: &Members, kept: usize, mut has_slots: bool) -> bool {
+fn changes_shared_records(raft: &RaftChecker, kept: usize, mut has_slots: bool) -> bool {
     let mut is_changed = false;
-    for (place, Committed { entry, .. }) in members.log.iter().enumerate() {
+    for (position, Committed { entry, .. }) in raft.log.iter().enumerate() {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
-            is_changed |= has_slots && place >= kept && home_of(name) == Home::Everywhere;
+            is_changed |= has_slots && position >= kept && home_of(name) == Home::Everywhere;
             has_slots |= (record.and_then(|record| slots_in(name, &record))).is_some_and(|slots| !slots.is_empty());
         });
     }

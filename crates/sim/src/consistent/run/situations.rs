@@ -6,12 +6,12 @@ use torc_txn::Head;
 use torc_txn::codec::take_number;
 use torc_txn::groups::slots_in;
 
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::record_names::{GROUP, HEADS, LEDGER};
-use crate::consistent::run::Run;
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::record_names::{GROUP, HEADS, TRANSACTIONS};
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::view;
-use crate::coverage::{Event, Harm, Situation, Stage};
+use crate::coverage::{Harm, LeaderStage, Situation, SplitEvent};
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use crate::setup::consistent::HOUR_US;
 
@@ -19,13 +19,13 @@ use crate::setup::consistent::HOUR_US;
 const PREPARED: u8 = 0;
 const DECIDED: u8 = 1;
 
-fn records_under<'a>(members: &'a Members, prefix: &'static [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> {
-    let records = members.records.records.range(Bytes::from_static(prefix)..);
+fn records_under<'a>(raft: &'a RaftChecker, prefix: &'static [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> {
+    let records = raft.records.records.range(Bytes::from_static(prefix)..);
     records.take_while(move |(name, _)| name.starts_with(prefix))
 }
 
-fn ledger(members: &Members, kind: u8) -> impl Iterator<Item = &Bytes> {
-    let entries = records_under(members, LEDGER).map(|(_, entry)| entry);
+fn transactions(raft: &RaftChecker, kind: u8) -> impl Iterator<Item = &Bytes> {
+    let entries = records_under(raft, TRANSACTIONS).map(|(_, entry)| entry);
     entries.filter(move |entry| entry[0] == kind)
 }
 
@@ -34,55 +34,55 @@ fn id_in(entry: &Bytes) -> Option<u64> {
     take_number(&mut &entry[1..])
 }
 
-impl<W: Workload> Run<W> {
+impl<W: Workload> ConsistentRun<W> {
     fn prepared(&self) -> impl Iterator<Item = &Bytes> {
-        self.groups().flat_map(|members| ledger(members, PREPARED))
+        self.groups().flat_map(|raft| transactions(raft, PREPARED))
     }
 
     /// The stages of the groups that a host leads.
-    pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&Members) -> bool) -> Vec<Stage> {
+    pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&RaftChecker) -> bool) -> Vec<LeaderStage> {
         let is_unapplied = |decision| self.prepared().any(|share| id_in(share) == id_in(decision));
         let mut stages = Vec::new();
-        for members in self.groups().filter(|members| is_wanted(members)) {
-            let view = view(host, members.group(), &self.world);
+        for raft in self.groups().filter(|raft| is_wanted(raft)) {
+            let view = view(host, raft.group(), &self.world);
             let Some(view) = view.filter(|view| view.copy.is_some_and(|copy| copy.is_leading)) else {
                 continue;
             };
-            let prepared = ledger(members, PREPARED).count();
-            let slots = records_under(members, GROUP).find_map(|(name, record)| slots_in(name, record));
+            let prepared = transactions(raft, PREPARED).count();
+            let slots = records_under(raft, GROUP).find_map(|(name, record)| slots_in(name, record));
             let given = self.world.ring.cluster().splits().find(|split| split.0 == view.id);
             let has_left = given.map(|(_, _, first)| slots.is_some_and(|slots| slots.end <= first));
             let all = [
-                (Stage::Locked, view.locks > prepared && given.is_none()),
-                (Stage::Prepared, prepared > 0),
-                (Stage::Decided, ledger(members, DECIDED).any(is_unapplied)),
-                (Stage::Applied, !ledger(members, DECIDED).all(is_unapplied)),
-                (Stage::Giving, has_left == Some(false)),
-                (Stage::Taking, view.is_filling),
-                (Stage::HandedOver, has_left == Some(true)),
+                (LeaderStage::Locked, view.locks > prepared && given.is_none()),
+                (LeaderStage::Prepared, prepared > 0),
+                (LeaderStage::Decided, transactions(raft, DECIDED).any(is_unapplied)),
+                (LeaderStage::Applied, !transactions(raft, DECIDED).all(is_unapplied)),
+                (LeaderStage::Giving, has_left == Some(false)),
+                (LeaderStage::Taking, view.is_filling),
+                (LeaderStage::HandedOver, has_left == Some(true)),
             ];
             stages.extend(all.into_iter().filter_map(|(stage, is_so)| is_so.then_some(stage)));
         }
         stages
     }
 
-    pub(super) fn note_harm(&mut self, harm: Harm, stages: Vec<Stage>) {
+    pub(super) fn note_harm(&mut self, harm: Harm, stages: Vec<LeaderStage>) {
         let situations = stages.into_iter().map(|stage| Situation::Leader(harm, stage));
         self.world.coverage.met.extend(situations);
     }
 
     /// Notes what is so just now.
-    pub(super) fn look_for_situations(&mut self) {
+    pub(super) fn note_situations(&mut self) {
         if self.world.setup.kind.is_split() {
-            self.look_at_splits();
-            self.look_at_prepared();
+            self.note_split_situations();
+            self.note_prepared_situations();
         }
         if self.idle_until_us > 0 {
-            self.look_at_moving_lease();
+            self.note_moving_lease();
         }
     }
 
-    fn look_at_prepared(&mut self) {
+    fn note_prepared_situations(&mut self) {
         let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
         let coverage = &mut self.world.coverage;
         for share in shares {
@@ -96,9 +96,9 @@ impl<W: Workload> Run<W> {
     }
 
     /// Only `RENAME` makes its second key.
-    fn look_at_moving_lease(&mut self) {
+    fn note_moving_lease(&mut self) {
         let end_ms = |key: &str| {
-            let mut heads = self.groups().flat_map(|members| records_under(members, HEADS));
+            let mut heads = self.groups().flat_map(|raft| records_under(raft, HEADS));
             let (_, head) = heads.find(|(name, _)| name[8..] == *key.as_bytes())?;
             Some(Head::decode(head)?.expiry?.at_ms)
         };
@@ -109,33 +109,33 @@ impl<W: Workload> Run<W> {
         }
     }
 
-    fn look_at_splits(&mut self) {
+    fn note_split_situations(&mut self) {
         let (world, mut events) = (&self.world, Vec::new());
         let serving = |cluster: &Cluster| cluster.slot_groups().filter(|(_, group)| group.is_serving).count();
         let cluster = world.ring.cluster();
         for (parent, child, _) in cluster.splits() {
             let part = |group| cluster.part(cluster.place_of_group(group)?);
-            let members = |group| self.groups().find(|members| members.group() == group);
-            let has_prepared = members(parent).is_some_and(|members| ledger(members, PREPARED).count() > 0);
-            events.push((Event::PreparedTransaction, has_prepared));
-            events.push((Event::Move, part(parent).is_some_and(|part| !part.is_at_rest())));
+            let raft = |group| self.groups().find(|raft| raft.group() == group);
+            let has_prepared = raft(parent).is_some_and(|raft| transactions(raft, PREPARED).count() > 0);
+            events.push((SplitEvent::PreparedTransaction, has_prepared));
+            events.push((SplitEvent::Move, part(parent).is_some_and(|part| !part.is_at_rest())));
             for host in (0..world.hosts.len()).filter(|host| world.hosts[*host].node.is_some()) {
                 let Some(known) = world.cluster_at(host) else { continue };
                 let views = [parent, child].map(|group| view(host, group, world));
                 let mut copies = views.iter().flatten().filter_map(|view| view.copy);
                 let is_replica = part(child).is_some_and(|part| part.replicas.contains(&world.hosts[host].id));
-                let is_child_running = members(child).is_some_and(|members| !members.log.is_empty());
+                let is_child_running = raft(child).is_some_and(|raft| !raft.log.is_empty());
                 events.extend([
                     (
-                        Event::SnapshotTransfer,
+                        SplitEvent::SnapshotTransfer,
                         copies.any(|copy| copy.last > 0 && !copy.is_caught_up),
                     ),
                     (
-                        Event::UnknownChild,
+                        SplitEvent::UnknownChild,
                         is_replica && is_child_running && known.slot_group(child).is_none(),
                     ),
                     (
-                        Event::TwoMissedSplits,
+                        SplitEvent::TwoMissedSplits,
                         serving(known) > 0 && serving(known) + 2 <= serving(cluster),
                     ),
                 ]);

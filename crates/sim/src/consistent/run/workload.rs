@@ -4,9 +4,9 @@ use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::Call;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 
@@ -30,15 +30,15 @@ pub(crate) trait Workload: Sized {
         &mut self,
         request: RequestId,
         outcome: &Outcome,
-        members: &mut Members,
+        raft: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation>;
 
-    fn on_hung_up(&mut self, request: RequestId, members: &Members, world: &mut World) -> Result<(), Violation>;
+    fn on_hung_up(&mut self, request: RequestId, raft: &RaftChecker, world: &mut World) -> Result<(), Violation>;
 
     /// Makes a call, since none has founded the group so far.
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation>;
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation>;
 
     /// The group is at rest: writes at each of these hosts, reads everything, and checks the history.
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation>;
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation>;
 }

@@ -7,14 +7,14 @@ use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
 use crate::consistent::split::history::entries_in;
 use crate::consistent::split::queues::Queues;
 use crate::consistent::split::readers::Readers;
 use crate::consistent::split::renames::Renames;
 use crate::consistent::split::scans::Scans;
 use crate::consistent::split::tracker::Tracker;
-use crate::coverage;
+use crate::coverage::SplitEvent;
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
@@ -44,7 +44,7 @@ struct Client {
     watched: Option<usize>,
 }
 
-pub(in crate::consistent) struct Clients {
+pub(in crate::consistent) struct ListClients {
     /// By number.
     pub calls: Vec<Call>,
     pub(super) jobs: Vec<Script>,
@@ -66,7 +66,7 @@ pub(in crate::consistent) struct Clients {
     puts: Vec<u64>,
 }
 
-impl Clients {
+impl ListClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
@@ -92,7 +92,7 @@ impl Clients {
     }
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
-    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -111,13 +111,13 @@ impl Clients {
             None => self.send(host, steps, world),
         };
         self.closed_loop.note_sent(client, request, ());
-        let patience_us = match request {
+        let give_up_after_us = match request {
             None => 10_000,
             // Impatient clients may send more transactions than a hot key can serve.
             Some(_) if world.setup.is_calm() => u64::from(TIMEOUT_MS) * 1_000,
             Some(_) => self.rng.between(200_000, 2_000_000),
         };
-        self.closed_loop.wake_on_tick(client, patience_us, world);
+        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
     /// `None` if nobody listens at that host.
@@ -142,7 +142,7 @@ impl Clients {
         let shape = if script.may_write() {
             Shape::Transaction(None)
         } else if is_stale {
-            world.split_meets(coverage::Event::StaleRead);
+            world.split_meets(SplitEvent::StaleRead);
             Shape::Stale
         } else {
             Shape::Read
@@ -163,19 +163,28 @@ impl Clients {
         let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
         let (fate, is_explained) = match outcome {
             Outcome::Replies(replies, _) => match answers_in(replies) {
-                Ok(answers) if answers.is_empty() => (Fate::Nil, true),
-                Ok(answers) => (Fate::Ran(0, answers), true),
-                Err(error) => (Fate::NotApplied, is_explained(&error, world)),
+                Ok(answers) if answers.is_empty() => (CallFate::Nil, true),
+                Ok(answers) => (CallFate::Ran(0, answers), true),
+                Err(error) => (CallFate::NotApplied, is_explained(&error, world)),
             },
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => (Fate::NotApplied, !must_serve),
-            _ => (Fate::Unknown, !must_serve),
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => {
+                (CallFate::NotApplied, !must_serve)
+            }
+            _ => (CallFate::Unknown, !must_serve),
         };
-        (call.ended_us, call.fate) = (if fate == Fate::Unknown { u64::MAX } else { world.now_us }, fate);
+        (call.ended_us, call.fate) = (
+            if fate == CallFate::Unknown {
+                u64::MAX
+            } else {
+                world.now_us
+            },
+            fate,
+        );
         if !is_explained {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
-        if self.jobs[call.number].is_flush() && matches!(call.fate, Fate::Ran(..)) {
-            world.split_meets(coverage::Event::Flush);
+        if self.jobs[call.number].is_flush() && matches!(call.fate, CallFate::Ran(..)) {
+            world.split_meets(SplitEvent::Flush);
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
         if let Some(client) = self.closed_loop.client_of(request) {
@@ -229,8 +238,8 @@ impl Clients {
                 Step::Append(lists[0]),
             ],
             _ => {
-                let step = |(place, list)| {
-                    if place == 0 || rng.percent(60) {
+                let step = |(position, list)| {
+                    if position == 0 || rng.percent(60) {
                         Step::Append(list)
                     } else {
                         Step::Read(list)
@@ -244,7 +253,7 @@ impl Clients {
 
 impl Client {
     fn learn(&mut self, call: &Call, steps: &[Step]) -> Result<(), Violation> {
-        let Fate::Ran(_, answers) = &call.fate else {
+        let CallFate::Ran(_, answers) = &call.fate else {
             return Ok(());
         };
         let length = |answer: &[i64]| answer.len() / 2 - 1;

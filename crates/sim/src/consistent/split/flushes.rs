@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::history::call::{Call, CallFate};
 use crate::consistent::split::history::Versions;
 use crate::languages::lists::{Script, Step};
 
@@ -21,7 +21,7 @@ pub(super) struct Flushes<'a> {
 
 /// The one number with which a call about a loose key was answered.
 fn revision_in(call: &Call) -> Option<u64> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return None;
     };
     Some(answers[0][0] as u64)
@@ -55,8 +55,8 @@ impl<'a> Flushes<'a> {
     pub(super) fn check_calls(&self) -> Result<(), Violation> {
         for (call, job) in self.calls.iter().zip(self.jobs) {
             match (job.steps[0], &call.fate) {
-                (Step::Put(_), Fate::Ran(_, answers)) => self.check_put(call, answers[0][0] as u64)?,
-                (Step::Get(put), Fate::Ran(_, answers)) => {
+                (Step::Put(_), CallFate::Ran(_, answers)) => self.check_put(call, answers[0][0] as u64)?,
+                (Step::Get(put), CallFate::Ran(_, answers)) => {
                     self.check_get(call, &self.calls[put as usize], answers[0][0] as u64)?;
                 }
                 _ => {}
@@ -86,7 +86,7 @@ impl<'a> Flushes<'a> {
                 (put.ended_us < get.began_us && !may_be_flushed).then_some("no flush explains that it misses")
             }
             (0, None) => None,
-            _ if put.fate == Fate::NotApplied => Some("it shows the refused"),
+            _ if put.fate == CallFate::NotApplied => Some("it shows the refused"),
             (_, Some(written)) if written != shown => Some("it shows another run of"),
             _ => {
                 let is_flushed = flushes_after(shown).any(|(flush, _)| flush.ended_us < get.began_us);
@@ -100,7 +100,12 @@ impl<'a> Flushes<'a> {
     pub(super) fn check_left(&self, left: &BTreeSet<usize>, until: u64) -> Result<(), Violation> {
         let flushed = self.ran.last().map_or(0, |(_, at)| *at);
         let is_put = |call: &&Call| matches!(self.jobs[call.number].steps[0], Step::Put(_));
-        for put in self.calls.iter().filter(is_put).filter(|put| put.fate != Fate::Unknown) {
+        for put in self
+            .calls
+            .iter()
+            .filter(is_put)
+            .filter(|put| put.fate != CallFate::Unknown)
+        {
             let is_due = revision_in(put).is_some_and(|revision| flushed < revision && revision <= until);
             if is_due != left.contains(&put.number) {
                 let state = if is_due { "lost" } else { "there" };

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
 use crate::languages::lists::{Script, Step};
 
 /// One append to a list.
@@ -33,7 +33,7 @@ pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
 
 /// For a call that has appended to every list.
 pub(super) fn versions_in(last: &Call) -> Versions {
-    let Fate::Ran(_, answers) = &last.fate else {
+    let CallFate::Ran(_, answers) = &last.fate else {
         unreachable!("it was answered");
     };
     answers.iter().map(|answer| entries_in(answer)).collect()
@@ -43,7 +43,7 @@ pub(super) fn versions_in(last: &Call) -> Versions {
 pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> Applied {
     let mut applied = Vec::from_iter(versions.iter().map(|entries| vec![u64::MAX; entries.len()]));
     for (call, job) in calls.iter().zip(jobs) {
-        let (Fate::Ran(_, answers), false) = (&call.fate, matches!(call.shape, Shape::Stale)) else {
+        let (CallFate::Ran(_, answers), false) = (&call.fate, matches!(call.shape, Shape::Stale)) else {
             continue;
         };
         for (step, answer) in job.steps.iter().zip(answers) {
@@ -79,9 +79,9 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
         let (due, done) = (job.steps.iter().filter(is_append).count(), appended.get(&call.number));
         let problem = match (&call.fate, done.map_or(0, Vec::len)) {
             (_, count) if count > due => Some(("once", "it ran twice")),
-            (Fate::NotApplied | Fate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
+            (CallFate::NotApplied | CallFate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
             (_, count @ 1..) if count < due => Some(("atomicity", "only a part of it is applied")),
-            (Fate::Ran(..), 0) if due > 0 => Some(("durability", "it is lost")),
+            (CallFate::Ran(..), 0) if due > 0 => Some(("durability", "it is lost")),
             _ => None,
         };
         if let Some((property, what)) = problem {
@@ -103,7 +103,7 @@ fn add_reads(
     versions: &Versions,
     edges: &mut BTreeSet<(usize, usize)>,
 ) -> Result<(), Violation> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return Ok(());
     };
     let is_of_list = |(step, _): &(&Step, _)| matches!(step, Step::Read(_) | Step::Append(_) | Step::Chase(..));

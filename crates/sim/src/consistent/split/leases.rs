@@ -2,7 +2,7 @@
 //! Without faults none ends late either.
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::history::call::{Call, CallFate};
 use crate::languages::lists::{Script, Step};
 use crate::setup::consistent::DRIFT_PPM_MAX;
 
@@ -10,7 +10,7 @@ use crate::setup::consistent::DRIFT_PPM_MAX;
 const LATE_US_MAX: u64 = 1_000_000;
 
 /// A call that has asked for a lease, or to extend it.
-struct Use<'a> {
+struct LeaseCall<'a> {
     call: &'a Call,
     lease: u8,
     ttl_us: u64,
@@ -22,10 +22,10 @@ struct Use<'a> {
 pub(super) fn check(calls: &[Call], jobs: &[Script], is_calm: bool) -> Result<(), Violation> {
     let mut uses = Vec::new();
     for (call, job) in calls.iter().zip(jobs) {
-        if let (Fate::Ran(_, answers), step @ (Step::Lease(lease, ms) | Step::Extend(lease, ms))) =
+        if let (CallFate::Ran(_, answers), step @ (Step::Lease(lease, ms) | Step::Extend(lease, ms))) =
             (&call.fate, job.steps[0])
         {
-            uses.push(Use {
+            uses.push(LeaseCall {
                 call,
                 lease,
                 ttl_us: ms * 1_000,
@@ -48,13 +48,13 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], is_calm: bool) -> Result<()
                 return Violation::new("locks", format!("{} follows {}", later.call, holder.call));
             }
         }
-        let explains = |holder: &Use<'_>| {
+        let explains = |holder: &LeaseCall<'_>| {
             let until_us = holder.call.ended_us + holder.ttl_us + LATE_US_MAX;
             let is_held = (holder.call.began_us..until_us).contains(&later.call.began_us)
                 || (later.call.began_us..=later.call.ended_us).contains(&holder.call.began_us);
             is_held && holder.call.number != later.call.number
         };
-        let are_all_known = calls.iter().all(|call| call.fate != Fate::Unknown);
+        let are_all_known = calls.iter().all(|call| call.fate != CallFate::Unknown);
         if is_calm && are_all_known && !is_free && !holders().any(explains) {
             return Violation::new("locks", format!("the lease should have ended before {}", later.call));
         }

@@ -24,9 +24,9 @@ use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::history::call::{Call, Fate};
-use crate::consistent::run::Run;
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::{Call, CallFate};
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::{TRACKER, Workload};
 use crate::consistent::split::flushes::Flushes;
 use crate::consistent::split::history::Versions;
@@ -38,10 +38,10 @@ use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
 use crate::world::World;
 
-pub(super) use self::clients::Clients;
+pub(super) use self::clients::ListClients;
 pub(super) use self::pipelines::Pipelines;
 
-impl Workload for Clients {
+impl Workload for ListClients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
     }
@@ -56,15 +56,15 @@ impl Workload for Clients {
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         if client == SCANNER {
-            self.scans.go_on(world);
+            self.scans.send_next(world);
         } else if client == TRACKER {
-            self.tracker.go_on(wait as u16, world);
+            self.tracker.send_next(wait as u16, world);
         } else if client == RENAMER {
-            self.renames.go_on(world);
+            self.renames.send_next(world);
         } else if QUEUE_CLIENTS.contains(&client) {
-            self.queues.go_on(client, world);
-        } else if !self.readers.go_on(client, world) {
-            self.go_on(client, wait, world);
+            self.queues.send_next(client, world);
+        } else if !self.readers.send_next(client, world) {
+            self.send_next(client, wait, world);
         }
     }
 
@@ -72,7 +72,7 @@ impl Workload for Clients {
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         if let Some((_, ended)) = self.asked.as_mut().filter(|(request, _)| *request == id) {
@@ -83,17 +83,17 @@ impl Workload for Clients {
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
         self.asked.take_if(|(asked, _)| *asked == request);
         self.end_of_others(request, None, world).map(drop)
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.ask(host, vec![Step::Read(0)]).map(drop)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         run.check_generations()?;
         let last = run.append_to_all(hosts)?;
@@ -119,7 +119,7 @@ impl Workload for Clients {
     }
 }
 
-impl Clients {
+impl ListClients {
     /// False if the request is about lists and leases. Without an outcome, its node has died.
     fn end_of_others(
         &mut self,
@@ -135,7 +135,7 @@ impl Clients {
     }
 }
 
-impl Run<Clients> {
+impl ConsistentRun<ListClients> {
     /// Reads all lists at each host, and gives the number of a call that has then appended to all.
     fn append_to_all(&mut self, hosts: &[usize]) -> Result<usize, Violation> {
         // In short pages, a read of everything takes more round trips than a job has time for.
@@ -152,7 +152,7 @@ impl Run<Clients> {
     /// The bucket has the lists, the token of each, the loose keys since the last flush, and so many other keys.
     fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
         let keys = self.ask(host, vec![Step::Keys])?;
-        let Fate::Ran(_, answers) = &self.clients.calls[keys].fate else {
+        let CallFate::Ran(_, answers) = &self.clients.calls[keys].fate else {
             unreachable!("it was answered");
         };
         let loose = keys::check(&answers[0], versions, others)?;
@@ -161,7 +161,7 @@ impl Run<Clients> {
 
     /// At rest no group has records that a flush has deleted.
     fn check_generations(&self) -> Result<(), Violation> {
-        let names = self.groups().flat_map(|members| members.records.records.keys());
+        let names = self.groups().flat_map(|raft| raft.records.records.keys());
         let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));
         if generations.len() > 1 {
             return Violation::new("rest", format!("the groups have the generations {generations:?}"));
@@ -172,7 +172,7 @@ impl Run<Clients> {
     /// Of the checker's own request; `None` if its node is down.
     fn await_outcome(&mut self) -> Result<Option<Outcome>, Violation> {
         while let Some((_, None)) = self.clients.asked {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         Ok(self.clients.asked.take().and_then(|(_, outcome)| outcome))
     }
@@ -192,10 +192,10 @@ impl Run<Clients> {
         let number = self.clients.calls.len();
         let request = self.clients.send(host, steps, &mut self.world);
         while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         match self.clients.calls.get(number).map(|call| &call.fate) {
-            Some(Fate::Ran(..)) => Ok(number),
+            Some(CallFate::Ran(..)) => Ok(number),
             fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
         }
     }

@@ -13,9 +13,9 @@ use torc_frontends::resp::EarlyReplies;
 use torc_redis::{Job, JobBuilder, RedisJob, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::{Call, Shape};
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::rng::Rng;
@@ -146,7 +146,7 @@ impl Workload for Pipelines {
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         let (client, mut pipeline) = self.take_pipeline(id);
@@ -162,21 +162,21 @@ impl Workload for Pipelines {
             self.clients[client].served += usize::from(!matches!(reply, Reply::Error(_)));
             self.learn(client, &step, &reply)?;
         }
-        self.go_on(client, pipeline, world);
+        self.send_next(client, pipeline, world);
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         let (client, pipeline) = self.take_pipeline(request);
         self.end_pipeline(client, &pipeline, world);
         Ok(())
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.read_own(0, host)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         (0..CLIENTS).try_for_each(|client| run.read_own(client, hosts[client % hosts.len()]))?;
         run.clients.check_moments()
@@ -224,11 +224,11 @@ impl Pipelines {
             // With few bytes, some groups end early.
             replies_bytes_max: self.rng.pick(&[64, 512, 1 << 16]),
         };
-        self.go_on(client, pipeline, world);
+        self.send_next(client, pipeline, world);
     }
 
     /// Sends the commands that have no reply yet.
-    fn go_on(&mut self, client: usize, mut pipeline: Pipeline, world: &mut World) {
+    fn send_next(&mut self, client: usize, mut pipeline: Pipeline, world: &mut World) {
         if pipeline.steps.is_empty() {
             return self.end_pipeline(client, &pipeline, world);
         }
@@ -324,7 +324,7 @@ impl Pipelines {
     }
 }
 
-impl Run<Pipelines> {
+impl ConsistentRun<Pipelines> {
     /// The client reads each of its keys, and the replies are checked as all others are.
     fn read_own(&mut self, client: usize, host: usize) -> Result<(), Violation> {
         self.await_pipeline(client)?;
@@ -340,7 +340,7 @@ impl Run<Pipelines> {
 
     fn await_pipeline(&mut self, client: usize) -> Result<(), Violation> {
         while self.clients.clients[client].pipeline.is_some() {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         Ok(())
     }

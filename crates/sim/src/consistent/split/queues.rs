@@ -10,7 +10,7 @@ use torc_core::model::outcome::Outcome;
 use crate::checkers::Violation;
 use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::consistent::split::commands::{reply_in, send, words_in};
-use crate::coverage;
+use crate::coverage::SplitEvent;
 use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::world::World;
@@ -81,12 +81,12 @@ impl Queues {
         }
     }
 
-    pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
         if self.open.values().any(|sent| matches!(sent.asked, Asked::Pop(_))) {
-            world.split_meets(coverage::Event::Waiter);
+            world.split_meets(SplitEvent::Waiter);
         }
         let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
         let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {

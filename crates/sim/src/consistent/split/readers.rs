@@ -12,10 +12,10 @@ use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Re
 use torc_txn::{Head, Name, Replies, names};
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::history::call::{Call, CallFate};
 use crate::consistent::run::workload::{COPIER, WATCHER};
 use crate::consistent::split::history::{Versions, entries_in};
-use crate::coverage::{self, Situation};
+use crate::coverage::{Situation, SplitEvent};
 use crate::languages::lists::{length_in, list_key, token_of};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
@@ -37,13 +37,13 @@ pub(super) struct Readers {
     kept_ms: u64,
     /// The last one goes on, unless it has lapsed.
     watches: Vec<Watch>,
-    has_lapsed: bool,
+    has_expired: bool,
     opened: Vec<Opened>,
     checkpoints: Vec<Checkpoint>,
-    copy: Copy,
+    copy: BackupCopy,
     backups: Vec<Backup>,
     /// That of the last backup, with its mark.
-    pub last_copy: Option<(Copy, Mark)>,
+    pub last_copy: Option<(BackupCopy, Mark)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -79,7 +79,7 @@ struct SeenAppend {
     length: usize,
 }
 
-pub(super) struct Copy {
+pub(super) struct BackupCopy {
     copier: Copier,
     began_us: u64,
     pub pages: Vec<(Name, Bytes)>,
@@ -94,7 +94,7 @@ struct Backup {
     dates: BTreeMap<(Bytes, usize), u64>,
 }
 
-impl Copy {
+impl BackupCopy {
     fn new(began_us: u64, kept_ms: u64) -> Self {
         Self {
             copier: Copier::whole(kept_ms),
@@ -141,7 +141,7 @@ fn is_beyond(kept_ms: u64, pause_us: u64) -> bool {
 
 /// The highest revision in the answers about lists: of a group, as in `Torc-Revision`, or of a write, as in an `ETag`.
 fn revision_shown_by(call: &Call) -> Option<u64> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return None;
     };
     // The answer about a lease is one number, and only the checker asks for all keys.
@@ -184,23 +184,23 @@ impl Readers {
             rng,
             kept_ms,
             watches: Vec::new(),
-            has_lapsed: true,
+            has_expired: true,
             opened: Vec::new(),
             checkpoints: Vec::new(),
-            copy: Copy::new(plan.first_call_us, kept_ms),
+            copy: BackupCopy::new(plan.first_call_us, kept_ms),
             backups: Vec::new(),
             last_copy: None,
         }
     }
 
     /// False if the alarm is another client's.
-    pub(super) fn go_on(&mut self, reader: usize, world: &mut World) -> bool {
+    pub(super) fn send_next(&mut self, reader: usize, world: &mut World) -> bool {
         let kept_ms = self.kept_ms;
         let is_kept = |watch: &Watch| world.now_us < watch.marked_us + kept_ms * 1_000 / 3;
         let (asked, job, wait_ms) = match (reader, self.watches.last()) {
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
             (COPIER, _) => (Asked::Copy, self.copy.copier.job(), 0),
-            (WATCHER, Some(watch)) if !self.has_lapsed && is_kept(watch) => match self.rng.below(10) {
+            (WATCHER, Some(watch)) if !self.has_expired && is_kept(watch) => match self.rng.below(10) {
                 0 => (Asked::Open, feed::Call::Open { kept_ms }.job(), 0),
                 1 => {
                     let revision = self.rng.below(watch.watcher.revision() + 1);
@@ -261,15 +261,15 @@ impl Readers {
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
         let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
-        let may_lapse = is_too_late || world.has_dropped_changes || world.setup.kind.has_rescue();
+        let may_expire = is_too_late || world.has_dropped_changes || world.setup.kind.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
             Err(Refusal::DiskFull) if asked == Asked::Open && world.setup.faults.contains(&FaultKind::DiskFull) => {}
-            Err(Refusal::TooOld { .. }) if may_lapse && asked == Asked::Copy => {
-                self.copy = Copy::new(world.now_us, self.kept_ms);
+            Err(Refusal::TooOld { .. }) if may_expire && asked == Asked::Copy => {
+                self.copy = BackupCopy::new(world.now_us, self.kept_ms);
             }
-            Err(Refusal::TooOld { .. }) if may_lapse => {
-                self.has_lapsed = true;
+            Err(Refusal::TooOld { .. }) if may_expire => {
+                self.has_expired = true;
                 (world.coverage.met).extend(is_too_late.then_some(Situation::WatchLapses));
             }
             Err(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")),
@@ -291,8 +291,8 @@ impl Readers {
             .start_for(revision)
             .filter(|_| is_rewound)
             .unwrap_or(revision);
-        let has_lapsed = std::mem::take(&mut self.has_lapsed);
-        match self.watches.last_mut().filter(|_| !has_lapsed) {
+        let has_expired = std::mem::take(&mut self.has_expired);
+        match self.watches.last_mut().filter(|_| !has_expired) {
             Some(watch) => {
                 // The feed may have been off in between.
                 if is_beyond(self.kept_ms, now_us - watch.marked_us) {
@@ -313,7 +313,7 @@ impl Readers {
 
     fn follow(&mut self, replies: &Replies, sent_us: u64, world: &mut World) -> Result<(), Refusal> {
         let watch = self.watches.last_mut().expect("it has read");
-        world.split_meets(coverage::Event::Watch);
+        world.split_meets(SplitEvent::Watch);
         let is_at_edge = sent_us - watch.current_us >= self.kept_ms * 900;
         for commit in watch.watcher.on_replies(replies)? {
             let lists = commit.changes.iter().filter(|change| change.key.ends_with(b"}"));
@@ -338,7 +338,7 @@ impl Readers {
             Copied::Feed(records, mark) => {
                 self.copy.feed.extend(records);
                 if let Some(mark) = mark {
-                    let done = std::mem::replace(&mut self.copy, Copy::new(now_us, self.kept_ms));
+                    let done = std::mem::replace(&mut self.copy, BackupCopy::new(now_us, self.kept_ms));
                     self.backups.push(done.restored(mark.clone()));
                     // A copy that a flush or a write has overtaken is the harder one to load.
                     if !done.feed.is_empty() || self.last_copy.is_none() {

@@ -40,7 +40,7 @@ impl Renames {
         }
     }
 
-    pub(super) fn go_on(&mut self, world: &mut World) {
+    pub(super) fn send_next(&mut self, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }

@@ -14,14 +14,14 @@ use torc_txn::groups::slots_in;
 use torc_txn::slots::{SlotRange, slot_of};
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::history::call::{Call, CallFate};
 use crate::consistent::record_names::HEADS;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::rescue::Remains;
-use crate::consistent::split::clients::Clients;
+use crate::consistent::split::clients::ListClients;
 use crate::consistent::split::history::{self, ListEntry, Versions};
 use crate::consistent::split::leases;
-use crate::coverage::{Loss, Situation};
+use crate::coverage::{RescueLoss, Situation};
 use crate::languages::lists::{Script, Step, length_in, list_key};
 
 /// What a group's surviving log has of a list.
@@ -34,20 +34,20 @@ struct Source {
     has_given: bool,
 }
 
-impl Run<Clients> {
+impl ConsistentRun<ListClients> {
     pub(in crate::consistent) fn judge_rescued_lists(
         &mut self,
         hosts: &[usize],
         remains: &Remains,
     ) -> Result<(), Violation> {
         self.check_lengths(hosts[0], remains)?;
-        if remains.loss() == Loss::Records {
+        if remains.loss() == RescueLoss::Records {
             return self.command(hosts[0], "FLUSHDB").map(drop);
         }
         let last = self.append_to_all(hosts)?;
         let (calls, jobs) = (&self.clients.calls, &self.clients.jobs);
         let versions = history::versions_in(&calls[last]);
-        if remains.loss() == Loss::Nothing {
+        if remains.loss() == RescueLoss::Nothing {
             history::check(calls, jobs, &versions)?;
             leases::check(calls, jobs, false)?;
             self.clients.readers.check(&versions, calls)?;
@@ -94,15 +94,15 @@ impl Run<Clients> {
     /// For each list, the last group that has had its slot, going by the logs that have survived.
     fn sources(&mut self, remains: &Remains) -> BTreeMap<u8, Source> {
         let (cluster, mut logs, mut is_forgotten) = (self.world.ring.cluster(), BTreeMap::new(), false);
-        for members in self.groups() {
-            let (group, committed) = (members.group(), members.log.iter().map(|it| &it.entry));
+        for raft in self.groups() {
+            let (group, committed) = (raft.group(), raft.log.iter().map(|it| &it.entry));
             let era = cluster.descriptor(group).map(|descriptor| descriptor.era);
             let log = match remains.kept.get(&group) {
                 Some(kept) => Vec::from_iter(kept),
                 None if era.is_some() && era == remains.eras.get(&group).copied() => committed.collect(),
                 // The cluster group has lost its founding, so no survivor was a member.
                 None => {
-                    is_forgotten |= !members.log.is_empty();
+                    is_forgotten |= !raft.log.is_empty();
                     continue;
                 }
             };
@@ -166,7 +166,9 @@ fn check_revisions(calls: &[Call], jobs: &[Script], versions: &Versions) -> Resu
         return Violation::new("revisions", format!("they don't rise in a list: {entries:?}"));
     }
     for (call, job) in calls.iter().zip(jobs) {
-        let Fate::Ran(_, answers) = &call.fate else { continue };
+        let CallFate::Ran(_, answers) = &call.fate else {
+            continue;
+        };
         for (step, answer) in job.steps.iter().zip(answers) {
             let (Step::Read(list) | Step::Append(list)) = *step else {
                 continue;

@@ -11,12 +11,12 @@ use torc_txn::feed::{self, Loader, Mark, Refusal};
 use torc_txn::{Job, Replies};
 
 use crate::checkers::Violation;
-use crate::consistent::run::Run;
-use crate::consistent::split::clients::{Clients, TIMEOUT_MS};
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::split::clients::{ListClients, TIMEOUT_MS};
 use crate::consistent::split::flushes::Flushes;
 use crate::consistent::split::history::{ListEntry, Versions, entries_in};
 use crate::consistent::split::keys;
-use crate::consistent::split::readers::Copy;
+use crate::consistent::split::readers::BackupCopy;
 use crate::coverage::Situation;
 use crate::languages::lists::{self, Script, Step, answers_in};
 use crate::world::lifecycle::Death;
@@ -24,7 +24,7 @@ use crate::world::lifecycle::Death;
 /// A step of the restore may fail so often. Each crash keeps its node down for a second at most.
 const ATTEMPTS_MAX: u32 = 40;
 
-impl Run<Clients> {
+impl ConsistentRun<ListClients> {
     pub(super) fn check_restore(&mut self, hosts: &[usize], versions: &Versions) -> Result<(), Violation> {
         let Some((copy, mark)) = self.clients.readers.last_copy.take() else {
             return Ok(());
@@ -53,12 +53,12 @@ impl Run<Clients> {
             let holders = cluster.members().filter(|(_, member)| member.capacity > 0);
             let command = cluster.to_create(bucket.clone(), Wanted::Copies(holders.count().min(3) as u8));
             self.world.step(self.rng.pick(hosts), Input::Propose(Box::new(command)));
-            self.go_on_for(500_000)?;
+            self.run_for(500_000)?;
         }
         Violation::new("restore", "its bucket is not created".into())
     }
 
-    fn load(&mut self, copy: &Copy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
+    fn load(&mut self, copy: &BackupCopy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
         let (mut loader, mut batches) = (Loader::new(mark.clone(), None), Vec::new());
         loader.is_split = true;
         for page in copy.pages.chunks(copy.pages.len() / 3 + 1) {
@@ -137,14 +137,14 @@ impl Run<Clients> {
                     self.rng.log_between(100, 100_000),
                     self.rng.log_between(1_000, 1_000_000),
                 );
-                self.go_on_for(soon_us)?;
+                self.run_for(soon_us)?;
                 self.world.kill(self.rng.pick(hosts), Death::Machine, down_us);
             }
             last = self.await_outcome()?;
             if let Some(Outcome::Replies(replies, _)) = last {
                 return Ok(replies);
             }
-            self.go_on_for(300_000)?;
+            self.run_for(300_000)?;
         }
         Violation::new("restore", format!("its bucket does not serve: {last:?}"))
     }

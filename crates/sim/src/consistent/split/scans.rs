@@ -10,7 +10,7 @@ use crate::checkers::Violation;
 use crate::consistent::history::call::Call;
 use crate::consistent::split::commands::{reply_in, send, words_in};
 use crate::consistent::split::history::{ListEntry, Versions};
-use crate::coverage;
+use crate::coverage::SplitEvent;
 use crate::languages::lists::list_key;
 use crate::rng::Rng;
 use crate::world::World;
@@ -51,7 +51,7 @@ impl Scans {
         }
     }
 
-    pub(super) fn go_on(&mut self, world: &mut World) {
+    pub(super) fn send_next(&mut self, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -82,7 +82,7 @@ impl Scans {
         let Some(reply) = reply_in(outcome, host, world)? else {
             return Ok(true);
         };
-        world.split_meets(coverage::Event::Scan);
+        world.split_meets(SplitEvent::Scan);
         let mut words = words_in(&reply).into_iter();
         self.cursor = words.next().expect("a page has a cursor");
         if let Some(key) = words.find(|key| !self.current.keys.insert(key.clone())) {

@@ -5,7 +5,7 @@ use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::raft::PATIENCE_MS;
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
 use crate::consistent::split::history::{Applied, ListEntry, Versions, entries_in};
 use crate::coverage::Situation;
 use crate::faults::SLOW_PEER_US_MAX;
@@ -31,7 +31,9 @@ pub(super) fn check(
     world: &mut World,
 ) -> Result<(), Violation> {
     for call in calls.iter().filter(|call| matches!(call.shape, Shape::Stale)) {
-        let Fate::Ran(_, answers) = &call.fate else { continue };
+        let CallFate::Ran(_, answers) = &call.fate else {
+            continue;
+        };
         let shown = Vec::from_iter(answers.iter().flat_map(|answer| entries_in(answer)));
         for answer in answers {
             let (list, length) = (answer[0] as usize, entries_in(answer).len());

@@ -18,7 +18,7 @@ use crate::consistent::run::workload::TRACKER;
 use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::consistent::split::flushes::Flushes;
 use crate::consistent::split::history::{Applied, Versions};
-use crate::coverage;
+use crate::coverage::SplitEvent;
 use crate::languages::lists::list_key;
 use crate::rng::Rng;
 use crate::setup::consistent::BUCKET;
@@ -62,7 +62,7 @@ impl Tracker {
     }
 
     /// Asks the group that begins at this slot.
-    pub(super) fn go_on(&mut self, first: u16, world: &mut World) {
+    pub(super) fn send_next(&mut self, first: u16, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -99,7 +99,7 @@ impl Tracker {
             return true;
         };
         if keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
-            world.split_meets(coverage::Event::Tracking);
+            world.split_meets(SplitEvent::Tracking);
         }
         self.cursors.insert(first, next);
         if end < SLOTS && !self.cursors.contains_key(&end) {

@@ -7,13 +7,13 @@ use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
 use torc_txn::names::STAMP;
 
 use crate::checkers::Violation;
-use crate::consistent::run::Run;
-use crate::consistent::split_tables::Clients;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::split_tables::SplitTableClients;
 
 /// Longer than any run.
 pub(super) const KEPT_MS: u64 = 3_600_000;
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(super) fn check_backup(&mut self, hosts: &[usize]) -> Result<(), Violation> {
         let Some(first) = self.clients.first_mark else {
             return Ok(());

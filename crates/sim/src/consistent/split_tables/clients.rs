@@ -15,7 +15,7 @@ use crate::consistent::history::call::{Call, Shape};
 use crate::consistent::split_tables::Items;
 use crate::consistent::split_tables::backup::KEPT_MS;
 use crate::consistent::split_tables::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
-use crate::coverage;
+use crate::coverage::SplitEvent;
 use crate::rng::Rng;
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
@@ -26,7 +26,7 @@ const STREAM: u64 = 4_050;
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
-pub(crate) struct Clients {
+pub(crate) struct SplitTableClients {
     /// Only for the trace.
     pub(super) calls: Vec<Call>,
     /// The checker's own request, and its answer once it has ended.
@@ -46,7 +46,7 @@ pub(crate) struct Clients {
     rng: Rng,
 }
 
-impl Clients {
+impl SplitTableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         for client in 0..world.setup.load.clients {
             world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0)));
@@ -65,7 +65,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -185,7 +185,7 @@ impl Clients {
                     .is_some_and(|left| left.is_empty());
                 older.extend((*first..*first + FILLED).filter(|_| is_whole));
             }
-            Request::DropOther if is_done => world.split_meets(coverage::Event::DroppedTable),
+            Request::DropOther if is_done => world.split_meets(SplitEvent::DroppedTable),
             // A survivor that was paused answers after the rescue, which may have lost the older items.
             Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {}
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {

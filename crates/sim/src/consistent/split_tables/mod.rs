@@ -17,21 +17,21 @@ use torc_txn::names::{Home, STAMP, home_of};
 use torc_txn::{Job, Replies};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::Members;
+use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::Call;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::at_rest::Records;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::split_tables::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 
-pub(super) use self::clients::Clients;
+pub(super) use self::clients::SplitTableClients;
 
 /// By key.
 type Items = BTreeMap<u64, Value>;
 
-impl Workload for Clients {
+impl Workload for SplitTableClients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
     }
@@ -43,28 +43,28 @@ impl Workload for Clients {
     fn only_read_at(&mut self, _: Option<usize>) {}
 
     fn on_alarm(&mut self, client: usize, _: u64, world: &mut World) {
-        self.go_on(client, world);
+        self.send_next(client, world);
     }
 
     fn on_reply(
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         self.end(id, Some(outcome), world)
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         self.end(request, None, world)
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.ask(host, "ListTables", json!({})).map(drop)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         if let Some(difference) = run.difference_in_shared_records()? {
             return Violation::new("rest", difference);
@@ -88,7 +88,7 @@ impl Workload for Clients {
     }
 }
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     /// The items of the table, once it has its index, its expired items are gone, and the other table is too.
     fn settled_items(&mut self, host: usize) -> Result<Items, Violation> {
         for request in [Request::Create, Request::AddIndex, Request::Expire, Request::DropOther] {
@@ -99,7 +99,7 @@ impl Run<Clients> {
             return Violation::new("expiry", format!("item {key} is still there"));
         }
         self.await_disks()?;
-        self.check_chores()?;
+        self.check_background_tasks()?;
         Ok(items)
     }
 
@@ -124,7 +124,7 @@ impl Run<Clients> {
 
     /// After a rescue the records are read from disks, which get the checker's own requests a little later.
     fn await_disks(&mut self) -> Result<(), Violation> {
-        self.go_on_for(u64::from(!self.checks_raft) * 1_000_000)
+        self.run_for(u64::from(!self.checks_raft) * 1_000_000)
     }
 
     /// Makes one that is no part of the history.
@@ -138,7 +138,7 @@ impl Run<Clients> {
         let request = self.clients.send(host, job, about, &mut self.world);
         self.clients.asked = request.map(|request| (request, None));
         while let Some((_, None)) = self.clients.asked {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         match self.clients.asked.take() {
             Some((_, Some(Some(replies)))) => Ok(replies),
@@ -174,7 +174,7 @@ impl Run<Clients> {
     }
 
     /// At rest there is no chore and no queue, and all records belong to the table or its index.
-    fn check_chores(&self) -> Result<(), Violation> {
+    fn check_background_tasks(&self) -> Result<(), Violation> {
         let groups = self.records_at_rest()?;
         let first = groups.iter().take(1).flat_map(|(_, records)| records.keys());
         let numbers = Vec::from_iter(first.filter(|name| name.starts_with(b"\0\x01O")).map(|name| &name[8..]));

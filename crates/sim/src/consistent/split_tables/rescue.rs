@@ -8,14 +8,14 @@
 use serde_json::json;
 
 use crate::checkers::Violation;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::rescue::Remains;
 use crate::consistent::run::workload::Workload;
-use crate::consistent::split_tables::Clients;
+use crate::consistent::split_tables::SplitTableClients;
 use crate::consistent::split_tables::requests::Request;
-use crate::coverage::{Loss, Situation};
+use crate::coverage::{RescueLoss, Situation};
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(in crate::consistent) fn judge_rescued_tables(
         &mut self,
         hosts: &[usize],
@@ -25,9 +25,9 @@ impl Run<Clients> {
             return Violation::new("rest", difference);
         }
         match remains.loss() {
-            Loss::Nothing => Clients::judge(self, hosts)?,
-            Loss::LatestWrites => self.judge_after_loss(hosts[0], remains.intact_until_us)?,
-            Loss::Records => drop(self.ask(hosts[0], "ListTables", json!({}))?),
+            RescueLoss::Nothing => SplitTableClients::judge(self, hosts)?,
+            RescueLoss::LatestWrites => self.judge_after_loss(hosts[0], remains.intact_until_us)?,
+            RescueLoss::Records => drop(self.ask(hosts[0], "ListTables", json!({}))?),
         }
         let met = &mut self.world.coverage.met;
         met.extend(remains.lacks_shared.then_some(Situation::RescueLosesSchema));

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::checkers::Violation;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::split_tables::requests::key_of;
-use crate::consistent::split_tables::{Clients, Items};
+use crate::consistent::split_tables::{Items, SplitTableClients};
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(super) fn check_stream(&mut self, host: usize, arn: &Value, items: &Items) -> Result<(), Violation> {
         let described = self.ask(host, "DescribeStream", json!({"StreamArn": arn}))?;
         let shards = described["StreamDescription"]["Shards"]

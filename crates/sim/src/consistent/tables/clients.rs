@@ -10,7 +10,7 @@ use torc_core::model::outcome::{Certainty, Outcome};
 use torc_dynamodb::{Caller, Operation, Plan, Response};
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::history::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
 use crate::consistent::tables::draw::Draw;
 use crate::consistent::tables::request::{Answer, Request};
 use crate::languages::journal;
@@ -49,7 +49,7 @@ struct Client {
     sequel: Option<Request>,
 }
 
-pub(crate) struct Clients {
+pub(crate) struct TableClients {
     /// The attempts that have reached a node.
     pub(super) calls: Vec<Call>,
     /// For each call.
@@ -70,7 +70,7 @@ pub(crate) struct Clients {
     mishaps: u64,
 }
 
-impl Clients {
+impl TableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
         let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
@@ -92,7 +92,7 @@ impl Clients {
     }
 
     /// A client makes its next attempt. The answer to its last one is still judged if it comes.
-    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -110,8 +110,8 @@ impl Clients {
             self.send(host, attempt, world)
         };
         self.closed_loop.note_sent(client, request, ());
-        let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.closed_loop.wake_on_tick(client, patience_us, world);
+        let give_up_after_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
     fn next_attempt(&mut self, client: usize, host: usize) -> Attempt {
@@ -179,21 +179,21 @@ impl Clients {
         let call = &mut self.calls[number];
         let is_explained = match outcome {
             Outcome::Replies(replies, _) => {
-                let (response, place) = journal::read_reply(replies);
-                call.fate = place.map_or(Fate::NotApplied, |place| Fate::Ran(place, Vec::new()));
+                let (response, position) = journal::read_reply(replies);
+                call.fate = position.map_or(CallFate::NotApplied, |position| CallFate::Ran(position, Vec::new()));
                 self.note(number, &response);
-                is_explained(response.status, place.is_none(), world)
+                is_explained(response.status, position.is_none(), world)
             }
             Outcome::Failed(failure) => {
                 if failure.certainty == Certainty::NotApplied {
-                    call.fate = Fate::NotApplied;
+                    call.fate = CallFate::NotApplied;
                 }
                 !world.setup.is_calm() || world.is_removed(call.host)
             }
             other => panic!("a call is answered with {other:?}"),
         };
         let call = &mut self.calls[number];
-        if call.fate != Fate::Unknown {
+        if call.fate != CallFate::Unknown {
             call.ended_us = world.now_us;
         }
         if !is_explained {

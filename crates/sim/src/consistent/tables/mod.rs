@@ -13,18 +13,18 @@ use torc_core::model::outcome::Outcome;
 
 use crate::checkers::Violation;
 use crate::consistent::checkers::dirty_reads;
-use crate::consistent::checkers::raft::Members;
-use crate::consistent::history::call::{Call, Fate};
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::{Call, CallFate};
 use crate::consistent::history::order;
-use crate::consistent::run::Run;
+use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::languages::journal;
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 
-pub(crate) use clients::Clients;
+pub(crate) use clients::TableClients;
 
-impl Workload for Clients {
+impl Workload for TableClients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
     }
@@ -38,31 +38,31 @@ impl Workload for Clients {
     }
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
-        self.go_on(client, wait, world);
+        self.send_next(client, wait, world);
     }
 
     fn on_reply(
         &mut self,
         request: RequestId,
         outcome: &Outcome,
-        members: &mut Members,
+        raft: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         let number = self.end(request, outcome, world)?;
-        let (call, length) = (&self.calls[number], journal::length(&members.records.records));
-        dirty_reads::check_majority(call, members, &world.setup)?;
-        if matches!(call.fate, Fate::Ran(place, _) if place > length) {
+        let (call, length) = (&self.calls[number], journal::length(&raft.records.records));
+        dirty_reads::check_majority(call, raft, &world.setup)?;
+        if matches!(call.fate, CallFate::Ran(position, _) if position > length) {
             return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
         }
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, _: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, _: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
         Ok(())
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.ask(
             host,
             Request::TransactGet(vec![request::Key {
@@ -75,7 +75,7 @@ impl Workload for Clients {
     }
 
     /// Both tables are there in the end, and each with its global index.
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         for (&host, table) in hosts.iter().flat_map(|host| TABLES.map(|table| (host, table))) {
             run.ask(
                 host,
@@ -113,7 +113,7 @@ impl Workload for Clients {
             }
         }
         let (clients, mut journal) = (&mut run.clients, Vec::new());
-        for (number, response) in journal::entries(&run.members.records.records) {
+        for (number, response) in journal::entries(&run.first_group.records.records) {
             clients.note(number, &response);
             journal.push(number as i64);
         }
@@ -125,13 +125,13 @@ impl Workload for Clients {
     }
 }
 
-impl Run<Clients> {
+impl ConsistentRun<TableClients> {
     /// Sends a request, and waits for its answer.
     fn ask(&mut self, host: usize, request: Request) -> Result<Answer, Violation> {
         let (number, attempt) = (self.clients.calls.len(), self.clients.invoke(request, false));
         let request = self.clients.send(host, attempt, &mut self.world);
         while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         match self
             .clients

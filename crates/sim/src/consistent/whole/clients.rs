@@ -9,8 +9,8 @@ use torc_core::model::outcome::Outcome;
 use torc_core::protocol::effect::Input;
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::history::call::{Call, Fate, Shape, Watch};
-use crate::consistent::history::redis_model::{KINDS, KeyType, LOCK, Order, RENEW, UNLOCK};
+use crate::consistent::history::call::{Call, CallFate, Shape, Watch};
+use crate::consistent::history::redis_model::{KEY_TYPES, KeyCommand, KeyType, LOCK, RENEW, UNLOCK};
 use crate::consistent::whole::feed::Readers;
 use crate::consistent::whole::tracker::Tracker;
 use crate::rng::Rng;
@@ -30,7 +30,7 @@ struct Client {
     tokens: Vec<(String, i64)>,
 }
 
-pub(crate) struct Clients {
+pub(crate) struct WholeBucketClients {
     /// By number.
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
@@ -46,7 +46,7 @@ pub(crate) struct Clients {
     last_value: i64,
 }
 
-impl Clients {
+impl WholeBucketClients {
     pub(crate) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
@@ -67,7 +67,7 @@ impl Clients {
     }
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
-    pub(crate) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+    pub(crate) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -80,11 +80,11 @@ impl Clients {
             world.step(self.calls[*number].host, Input::Abandon(request));
         }
         let host = self.rng.index(world.hosts.len());
-        let (shape, orders) = self.draw(client, host, world);
-        let request = self.send(host, shape, orders, world);
+        let (shape, commands) = self.draw(client, host, world);
+        let request = self.send(host, shape, commands, world);
         self.closed_loop.note_sent(client, request, ());
-        let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.closed_loop.wake_on_tick(client, patience_us, world);
+        let give_up_after_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
     /// `None` if nobody listens at that host.
@@ -92,12 +92,12 @@ impl Clients {
         &mut self,
         host: usize,
         shape: Shape,
-        orders: Vec<Order>,
+        commands: Vec<KeyCommand>,
         world: &mut World,
     ) -> Option<RequestId> {
         let (number, wait_ms) = (self.calls.len(), wait_ms(&shape));
         let call = Call {
-            orders,
+            commands,
             ..Call::new(number, host, shape, world.now_us)
         };
         let options = Options {
@@ -123,7 +123,7 @@ impl Clients {
         let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
         let error = call.end(outcome, world.now_us);
         let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));
-        let is_early = call.fate == Fate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
+        let is_early = call.fate == CallFate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
         let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
         if is_unexplained || is_early || (must_serve && matches!(outcome, Outcome::Failed(_))) {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
@@ -142,7 +142,7 @@ impl Clients {
         Ok(())
     }
 
-    fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
+    fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<KeyCommand>) {
         // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
         let may_be_full = world.setup.faults.contains(&FaultKind::DiskFull);
         let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
@@ -162,14 +162,14 @@ impl Clients {
             _ => Shape::Transaction(None),
         };
         let is_read = matches!(shape, Shape::Read | Shape::Stale | Shape::Watch);
-        let orders = (0..self.rng.between(1, 4))
-            .map(|_| self.draw_order(client, is_read, world))
+        let commands = (0..self.rng.between(1, 4))
+            .map(|_| self.draw_command(client, is_read, world))
             .collect();
-        (shape, orders)
+        (shape, commands)
     }
 
-    fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
-        let KeyType { prefix, read, writes } = self.rng.pick(&KINDS);
+    fn draw_command(&mut self, client: usize, is_read: bool, world: &World) -> KeyCommand {
+        let KeyType { prefix, read, writes } = self.rng.pick(&KEY_TYPES);
         let key = format!("{prefix}{}", self.rng.index(world.setup.load.keys));
         let form = if is_read || self.rng.percent(10) {
             read
@@ -184,21 +184,23 @@ impl Clients {
             ("set" | "sorted", _) => self.rng.below(8) as i64,
             _ => self.last_value,
         };
-        Order::new(form, &key, number, self.rng.log_between(5, 4_000) as i64)
+        KeyCommand::new(form, &key, number, self.rng.log_between(5, 4_000) as i64)
     }
 }
 
 impl Client {
     fn learn(&mut self, call: &Call) {
-        let Fate::Ran(place, answers) = &call.fate else { return };
-        for (order, answer) in call.orders.iter().zip(answers).filter(|pair| pair.0.form == LOCK) {
+        let CallFate::Ran(position, answers) = &call.fate else {
+            return;
+        };
+        for (command, answer) in call.commands.iter().zip(answers).filter(|pair| pair.0.form == LOCK) {
             self.tokens
-                .extend(answer.first().map(|token| (order.key.clone(), *token)));
+                .extend(answer.first().map(|token| (command.key.clone(), *token)));
         }
-        self.watch = answers.get(call.orders.len()).map(|revision| Watch {
-            key: call.orders[0].key.clone(),
+        self.watch = answers.get(call.commands.len()).map(|revision| Watch {
+            key: call.commands[0].key.clone(),
             revision: revision[0] as u64,
-            place: *place,
+            position: *position,
         });
     }
 }

@@ -14,7 +14,7 @@ use torc_txn::feed::{self, Commit, Copied, Copier, Loader, Mark, Record, Refusal
 use torc_txn::{Head, Job, Languages, Memory, Name, Replies, names};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::{Committed, Members};
+use crate::consistent::checkers::raft::{Committed, RaftChecker};
 use crate::consistent::run::workload::{COPIER, WATCHER};
 use crate::rng::Rng;
 use crate::setup::consistent::BUCKET;
@@ -80,7 +80,7 @@ impl Readers {
         }
     }
 
-    pub(super) fn go_on(&mut self, reader: usize, world: &mut World) {
+    pub(super) fn send_next(&mut self, reader: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -115,7 +115,7 @@ impl Readers {
         &mut self,
         request: RequestId,
         outcome: Option<&Outcome>,
-        members: &Members,
+        raft: &RaftChecker,
         world: &mut World,
     ) -> Result<bool, Violation> {
         let Some(reader) = self.requests.remove(&request) else {
@@ -126,20 +126,20 @@ impl Readers {
             return Ok(true);
         };
         let refusal = match reader {
-            COPIER => self.copy(replies, members)?,
-            _ => self.follow(replies, members)?,
+            COPIER => self.copy(replies, raft)?,
+            _ => self.follow(replies, raft)?,
         };
-        let may_lapse = self.kept_ms < FOR_EVER_MS || world.has_dropped_changes;
+        let may_expire = self.kept_ms < FOR_EVER_MS || world.has_dropped_changes;
         match refusal {
             None | Some(Refusal::Unreadable) => {}
-            Some(Refusal::TooOld { .. }) if may_lapse && reader == COPIER => self.backup = Backup::new(self.kept_ms),
-            Some(Refusal::TooOld { .. }) if may_lapse => self.watch = None,
+            Some(Refusal::TooOld { .. }) if may_expire && reader == COPIER => self.backup = Backup::new(self.kept_ms),
+            Some(Refusal::TooOld { .. }) if may_expire => self.watch = None,
             Some(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")).map(|()| true),
         }
         Ok(true)
     }
 
-    fn follow(&mut self, replies: &Replies, members: &Members) -> Result<Option<Refusal>, Violation> {
+    fn follow(&mut self, replies: &Replies, raft: &RaftChecker) -> Result<Option<Refusal>, Violation> {
         let Some(watch) = &mut self.watch else {
             let begin = |mark: Mark| Watch {
                 watcher: Watcher::after(mark.revision),
@@ -151,12 +151,12 @@ impl Readers {
             return Ok(Mark::of(replies).map(|mark| self.watch = Some(begin(mark))).err());
         };
         match watch.watcher.on_replies(replies) {
-            Ok(commits) => watch.check(commits, members).map(|()| None),
+            Ok(commits) => watch.check(commits, raft).map(|()| None),
             Err(refusal) => Ok(Some(refusal)),
         }
     }
 
-    fn copy(&mut self, replies: &Replies, members: &Members) -> Result<Option<Refusal>, Violation> {
+    fn copy(&mut self, replies: &Replies, raft: &RaftChecker) -> Result<Option<Refusal>, Violation> {
         let backup = &mut self.backup;
         match backup.copier.on_replies(replies) {
             Err(refusal) => return Ok(Some(refusal)),
@@ -168,7 +168,7 @@ impl Readers {
                 let first = backup.first.get_or_insert(mark.clone()).clone();
                 let until_ms = self.rng.percent(50).then(|| first.wall_ms + self.rng.below(2_000));
                 let loader = Loader::new(first, until_ms);
-                check_restored(&backup.restored(loader, &mark, &mut self.rng), members)?;
+                check_restored(&backup.restored(loader, &mark, &mut self.rng), raft)?;
                 if self.rng.percent(50) {
                     self.backup = Backup::new(self.kept_ms);
                 }
@@ -189,14 +189,14 @@ impl Watch {
         self.watcher.job()
     }
 
-    fn check(&mut self, commits: Vec<Commit>, members: &Members) -> Result<(), Violation> {
+    fn check(&mut self, commits: Vec<Commit>, raft: &RaftChecker) -> Result<(), Violation> {
         for commit in commits {
             if commit.revision <= self.seen.last().map_or(self.from, |last| last.revision) {
                 return Violation::new("feed", format!("{commit:?} comes again, or out of order"));
             }
             self.seen.push(commit);
         }
-        let last = members
+        let last = raft
             .records
             .records
             .iter()
@@ -204,7 +204,7 @@ impl Watch {
         if self.watcher.revision() > last.unwrap_or(0) {
             return Violation::new("feed", format!("a watcher is ahead of the committed revision {last:?}"));
         }
-        for (revision, writes) in entries(members, self.checked_entries) {
+        for (revision, writes) in entries(raft, self.checked_entries) {
             let (before, after) = (self.checked_revision, revision.unwrap_or(self.checked_revision));
             if after > self.watcher.revision() {
                 break;
@@ -255,9 +255,9 @@ impl Backup {
 }
 
 /// The log shows the bucket only between entries, so a mark within one is not judged.
-fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), members: &Members) -> Result<(), Violation> {
+fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftChecker) -> Result<(), Violation> {
     let (mut original, mut reached) = (BTreeMap::new(), 0);
-    for (revision, writes) in entries(members, 0).take_while(|(revision, _)| *revision <= Some(*mark)) {
+    for (revision, writes) in entries(raft, 0).take_while(|(revision, _)| *revision <= Some(*mark)) {
         reached = revision.unwrap_or(reached);
         original.extend(writes);
     }
@@ -272,8 +272,8 @@ fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), members: &Mem
 }
 
 /// The writes of the committed entries after so many, each with its last revision if it has changed the root.
-fn entries(members: &Members, skipped: usize) -> impl Iterator<Item = (Option<u64>, Vec<Write>)> {
-    members.log[skipped..].iter().map(|Committed { entry, .. }| {
+fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u64>, Vec<Write>)> {
+    raft.log[skipped..].iter().map(|Committed { entry, .. }| {
         let mut writes = Vec::new();
         if let Content::Data(data) = &entry.content {
             let read = records::read_entry(data, |name, value| writes.push((Bytes::copy_from_slice(name), value)));

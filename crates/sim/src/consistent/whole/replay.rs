@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkers::Violation;
-use crate::consistent::history::call::{Call, Fate, QUEUE, Shape};
+use crate::consistent::history::call::{Call, CallFate, QUEUE, Shape};
 use crate::consistent::history::order::Turn;
-use crate::consistent::history::redis_model::{Key, LOCK, Order};
+use crate::consistent::history::redis_model::{KeyCommand, KeyState, LOCK};
 
 #[derive(Default)]
 struct Replay {
-    keys: BTreeMap<String, BTreeSet<Key>>,
+    keys: BTreeMap<String, BTreeSet<KeyState>>,
     /// The last turn that has certainly changed each key.
     changed: BTreeMap<String, usize>,
     token: i64,
@@ -22,27 +22,27 @@ struct Replay {
 pub(crate) fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
     // Each turn had begun by then.
     let mut begun_us = vec![u64::MAX; turns.len() + 1];
-    for (place, turn) in turns.iter().enumerate().rev() {
-        begun_us[place] = turn
+    for (position, turn) in turns.iter().enumerate().rev() {
+        begun_us[position] = turn
             .calls()
             .map(|call| call.ended_us)
-            .fold(begun_us[place + 1], u64::min);
+            .fold(begun_us[position + 1], u64::min);
     }
     let mut replay = Replay::default();
     let mut empty_pops: Vec<&Call> = calls
         .iter()
-        .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == Fate::Nil)
+        .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == CallFate::Nil)
         .collect();
     let mut earliest_us = 0;
-    for (place, turn) in turns.iter().enumerate() {
+    for (position, turn) in turns.iter().enumerate() {
         if let Some((call, item)) = turn.write {
-            replay.write(call, item, place, begun_us[place])?;
+            replay.write(call, item, position, begun_us[position])?;
             earliest_us = earliest_us.max(call.began_us);
         }
         replay.read_stale(&turn.stale_reads)?;
         replay.read(&turn.reads)?;
-        if replay.states(QUEUE, 0).contains(&Key::default()) {
-            empty_pops.retain(|pop| pop.ended_us < earliest_us || pop.began_us > begun_us[place + 1]);
+        if replay.states(QUEUE, 0).contains(&KeyState::default()) {
+            empty_pops.retain(|pop| pop.ended_us < earliest_us || pop.began_us > begun_us[position + 1]);
         }
     }
     if let Some(pop) = empty_pops.first() {
@@ -59,32 +59,32 @@ pub(crate) fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
 }
 
 impl Replay {
-    fn write(&mut self, call: &Call, item: i64, place: usize, by_us: u64) -> Result<(), Violation> {
+    fn write(&mut self, call: &Call, item: i64, position: usize, by_us: u64) -> Result<(), Violation> {
         if let Shape::Transaction(Some(watch)) = &call.shape
             && self
                 .changed
                 .get(&watch.key)
-                .is_some_and(|changed| *changed > watch.place)
+                .is_some_and(|changed| *changed > watch.position)
         {
             return Violation::new("watch", format!("its key had changed, and it ran: {call}"));
         }
-        let pop = (Order::new("LPOP K", QUEUE, 0, 0), vec![item]);
-        let steps: Vec<(&Order, Option<&Vec<i64>>)> = match (&call.shape, &call.fate) {
+        let pop = (KeyCommand::new("LPOP K", QUEUE, 0, 0), vec![item]);
+        let steps: Vec<(&KeyCommand, Option<&Vec<i64>>)> = match (&call.shape, &call.fate) {
             (Shape::Pop(_), _) => vec![(&pop.0, Some(&pop.1))],
-            (_, Fate::Ran(_, answers)) => call.orders.iter().zip(answers.iter().map(Some)).collect(),
-            _ => call.orders.iter().map(|order| (order, None)).collect(),
+            (_, CallFate::Ran(_, answers)) => call.commands.iter().zip(answers.iter().map(Some)).collect(),
+            _ => call.commands.iter().map(|command| (command, None)).collect(),
         };
-        for (order, answer) in steps {
-            let before = self.states(&order.key, by_us);
-            let mut after = self.after(call, order, answer, by_us)?;
+        for (command, answer) in steps {
+            let before = self.states(&command.key, by_us);
+            let mut after = self.after(call, command, answer, by_us)?;
             if matches!(call.shape, Shape::Pipeline) && answer.is_none() {
                 after.extend(before.iter().cloned());
             }
             if after.iter().all(|new| before.iter().all(|old| old.items != new.items)) {
-                self.changed.insert(order.key.clone(), place);
+                self.changed.insert(command.key.clone(), position);
             }
-            self.keys.insert(order.key.clone(), after);
-            if let (LOCK, Some(&[token])) = (order.form, answer.map(Vec::as_slice))
+            self.keys.insert(command.key.clone(), after);
+            if let (LOCK, Some(&[token])) = (command.form, answer.map(Vec::as_slice))
                 && std::mem::replace(&mut self.token, token) >= token
             {
                 return Violation::new("locks", format!("token {token} is not above the last one: {call}"));
@@ -96,9 +96,11 @@ impl Replay {
     /// A stale read shows one moment of its turn, and may show a key that others have seen expire.
     fn read_stale(&self, reads: &[&Call]) -> Result<(), Violation> {
         for call in reads {
-            let Fate::Ran(_, answers) = &call.fate else { continue };
-            for (order, answer) in call.orders.iter().zip(answers) {
-                self.after(call, order, Some(answer), call.ended_us)?;
+            let CallFate::Ran(_, answers) = &call.fate else {
+                continue;
+            };
+            for (command, answer) in call.commands.iter().zip(answers) {
+                self.after(call, command, Some(answer), call.ended_us)?;
             }
         }
         Ok(())
@@ -112,13 +114,15 @@ impl Replay {
             .collect();
         moments.sort_by_key(|moment| (moment.0, moment.1));
         for (_, is_end, call) in moments {
-            let Fate::Ran(_, answers) = &call.fate else { continue };
-            for (order, answer) in call.orders.iter().zip(answers) {
-                let after = self.after(call, order, Some(answer), call.ended_us);
+            let CallFate::Ran(_, answers) = &call.fate else {
+                continue;
+            };
+            for (command, answer) in call.commands.iter().zip(answers) {
+                let after = self.after(call, command, Some(answer), call.ended_us);
                 if !is_end {
                     after?;
                 } else if let Ok(after) = after {
-                    self.keys.insert(order.key.clone(), after);
+                    self.keys.insert(command.key.clone(), after);
                 }
             }
         }
@@ -129,19 +133,23 @@ impl Replay {
     fn after(
         &self,
         call: &Call,
-        order: &Order,
+        command: &KeyCommand,
         answer: Option<&Vec<i64>>,
         by_us: u64,
-    ) -> Result<BTreeSet<Key>, Violation> {
+    ) -> Result<BTreeSet<KeyState>, Violation> {
         let mut after = BTreeSet::new();
-        for mut state in self.states(&order.key, by_us) {
-            let expected = state.run(order, call.began_us, answer.and_then(|answer| answer.first().copied()));
+        for mut state in self.states(&command.key, by_us) {
+            let expected = state.run(
+                command,
+                call.began_us,
+                answer.and_then(|answer| answer.first().copied()),
+            );
             if answer.is_none_or(|answer| *answer == expected) {
                 after.insert(state);
             }
         }
         if after.is_empty() {
-            let property = if order.key.starts_with("lock") {
+            let property = if command.key.starts_with("lock") {
                 "locks"
             } else {
                 "replay"
@@ -149,22 +157,22 @@ impl Replay {
             return Violation::new(
                 property,
                 format!(
-                    "{order} can't answer so on {:?}: {call}",
-                    self.states(&order.key, by_us)
+                    "{command} can't answer so on {:?}: {call}",
+                    self.states(&command.key, by_us)
                 ),
             );
         }
         Ok(after)
     }
 
-    fn states(&self, key: &str, by_us: u64) -> BTreeSet<Key> {
+    fn states(&self, key: &str, by_us: u64) -> BTreeSet<KeyState> {
         let mut states = self.keys.get(key).cloned().unwrap_or_default();
         if states.is_empty()
             || states
                 .iter()
                 .any(|state| state.expires_us.is_some_and(|at| at <= by_us))
         {
-            states.insert(Key::default());
+            states.insert(KeyState::default());
         }
         states
     }

@@ -11,7 +11,7 @@ use torc_redis::operations::{Changes, Output};
 use torc_redis::{JobBuilder, RedisReplies, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::history::redis_model::{KINDS, KeyType};
+use crate::consistent::history::redis_model::{KEY_TYPES, KeyType};
 use crate::consistent::run::workload::TRACKER;
 use crate::rng::Rng;
 use crate::setup::consistent::BUCKET;
@@ -38,7 +38,7 @@ impl Tracker {
             world.schedule(first_call_us, Event::Outside(Alarm::Client(TRACKER, 0)));
         }
         let keys = (0..world.setup.load.keys)
-            .flat_map(|number| KINDS.map(|KeyType { prefix, .. }| format!("{prefix}{number}").into()));
+            .flat_map(|number| KEY_TYPES.map(|KeyType { prefix, .. }| format!("{prefix}{number}").into()));
         Self {
             request: None,
             rng,
@@ -49,7 +49,7 @@ impl Tracker {
         }
     }
 
-    pub(super) fn go_on(&mut self, world: &mut World) {
+    pub(super) fn send_next(&mut self, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
