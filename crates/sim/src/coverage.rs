@@ -14,17 +14,18 @@ use torc_txn::groups::GROUP_LANGUAGE;
 
 use crate::setup::kinds::RunKind;
 
-/// The first bytes of two requests between groups.
+/// The first byte of a request to lock, and below it that of a request to prepare, as one group sends them to another.
 const LOCK: u8 = 0;
 const PREPARE: u8 = 7;
 
+/// Something dangerous that a run may meet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Situation {
     /// A fault strikes the leader of a group that is at this stage.
     Leader(Harm, LeaderStage),
-    /// A request arrives after its call has ended, and its node has used the lane again.
+    /// A request arrives after its call has ended, when its sender has already used the call's lane for another.
     Late(LateRequest),
-    /// This is so while a split is under way.
+    /// This happens while a split is under way.
     SplitMeets(SplitEvent),
     /// `RENAME` moves a lease between groups whose times differ by hours.
     RenameAcrossHours,
@@ -34,14 +35,15 @@ pub enum Situation {
     WatchMeetsPrepared,
     /// A watch gets changes after a pause of nearly the feed's retention, or more.
     WatchResumesAtEdge,
+    /// A watch pauses for longer than the feed's retention, and is told that its cursor has expired.
     WatchLapses,
-    /// A run with a rescue is judged, and this much is excused.
+    /// A run with a rescue is judged, and its survivors lacked this much.
     RescueLoses(RescueLoss),
     /// A rescue needs the copy that a parent has kept.
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
-    /// The survivor of one of the pool's groups lacks a change of a table.
+    /// The survivor of one of the tables' groups lacks a change of a table's schema.
     RescueLosesSchema,
     /// The child of a split is replaced, because one of its nodes is away.
     SplitReassigned,
@@ -55,34 +57,36 @@ pub enum Situation {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum RescueLoss {
     Nothing,
-    /// Some group's last entries.
+    /// They lack some group's last entries.
     LatestWrites,
     /// Some group's only survivor was in the middle of a snapshot transfer, or damaged.
     Records,
 }
 
+/// What a fault does to a leader.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Harm {
     Dies,
-    /// It runs on, and its group goes on without it.
+    /// The leader keeps running, but its group goes on without it.
     IsCutOff,
     HasDamage,
     HasFullDisk,
 }
 
+/// What a group is in the middle of.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LeaderStage {
     Locked,
     Prepared,
-    /// It is a home with a decision, and some group is still prepared.
+    /// The group is a transaction's primary participant and has decided it, while some group is still prepared.
     Decided,
-    /// The same, and none is.
+    /// The primary participant still has its decision, and no group is prepared any more.
     Applied,
-    /// It is the parent of a split, and still has the slots.
+    /// The group is the parent of a split, and still has the slots.
     Giving,
-    /// It is the child of a split.
+    /// The group is the child of a split.
     Taking,
-    /// It has given the slots up, and the map does not show that.
+    /// The parent has given the slots up, and the cluster's map does not show that yet.
     HandedOver,
 }
 
@@ -93,11 +97,14 @@ pub enum LateRequest {
     ClientJob,
 }
 
+/// What may happen during a split.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SplitEvent {
-    /// In the parent, as is the move.
+    /// The parent has a prepared transaction.
     PreparedTransaction,
+    /// A client is blocked on a queue.
     Waiter,
+    /// The parent's replicas are moving.
     Move,
     /// A client's call is sent again, as when its answer is lost.
     RepeatedCall,
@@ -113,7 +120,7 @@ pub enum SplitEvent {
     PowerLoss,
     ClusterGroupDown,
     Rescue,
-    /// Of the parent or the child.
+    /// A member of the parent or the child is getting a snapshot.
     SnapshotTransfer,
     /// A running replica of the child has not heard of the split.
     UnknownChild,
@@ -199,6 +206,7 @@ impl Situation {
     }
 }
 
+/// The situations that a run has met, and the state that it takes to recognize some of them.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pub met: BTreeSet<Situation>,
@@ -208,9 +216,9 @@ pub(crate) struct Coverage {
     pub lease_ends_ms: [Option<u64>; 2],
     /// Since when each prepared transaction with a lease has been seen, in microseconds.
     pub prepared_leases: BTreeMap<Bytes, u64>,
-    /// Those of all splits that were seen under way.
+    /// The children of all splits that were seen under way.
     pub children: BTreeSet<GroupId>,
-    /// The last call that has arrived, by caller and lane.
+    /// The number of the last call that has arrived, by caller and lane.
     lanes: BTreeMap<(u64, u32), u64>,
 }
 

@@ -21,7 +21,7 @@ use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::presence::Topology;
 
-/// How many nodes clients speak to. Most often there are no others.
+/// The number of nodes to which clients send requests. Most clusters have no others.
 pub(crate) const NODES: usize = 3;
 
 #[derive(Debug)]
@@ -29,14 +29,13 @@ pub struct FaultFreeCluster {
     pub nodes: Vec<Node>,
     /// The buckets that every cluster has.
     pub catalog: Arc<Catalog>,
-    /// Their ring.
     pub ring: Arc<Ring>,
-    /// The clocks of all.
+    /// The time on every node's clocks.
     pub now: Now,
     /// Calls of `Node::step`.
     pub steps: u64,
     pub steps_by_node: Vec<u64>,
-    /// Answers that nobody has taken: which node's, and to what.
+    /// The answers that no client has taken yet, each with its node and its request.
     pub replies: VecDeque<(usize, RequestId, Outcome)>,
     /// What nodes told their operator.
     pub notices: VecDeque<(usize, Notice)>,
@@ -49,20 +48,21 @@ pub struct FaultFreeCluster {
 }
 
 impl FaultFreeCluster {
-    /// Nodes that have introduced themselves to one another.
+    /// A cluster of three nodes that have greeted one another.
     #[must_use]
     pub fn new(partitions: u32, seed: u64) -> Self {
         Self::of_size(NODES, partitions, seed)
     }
 
-    /// The same with more nodes. Only those are connected that requests need: a million greetings would take minutes.
+    /// A cluster of any size. Only those nodes are connected that requests need, since a million greetings would take
+    /// minutes.
     #[must_use]
     pub fn of_size(nodes: usize, partitions: u32, seed: u64) -> Self {
         let members = (1..=nodes).map(|number| Member::named(&format!("n{number}")));
         Self::of_members(members.collect(), partitions, seed, NODES)
     }
 
-    /// The first `asked` nodes are connected to all.
+    /// A cluster of these members, in which the first `asked` nodes are connected to all.
     pub(crate) fn of_members(members: Vec<Member>, partitions: u32, seed: u64, asked: usize) -> Self {
         let nodes = members.len();
         let cluster = Cluster::found(1, partitions, members, Bucket::initial().into_iter().collect());
@@ -127,20 +127,20 @@ impl FaultFreeCluster {
         self.drain();
     }
 
-    /// Everything happens that does not wait for time.
+    /// Handles all inputs, and those that they cause, without letting time pass.
     pub(crate) fn drain(&mut self) {
         while let Some((node, input)) = self.inputs.pop_front() {
             self.step(node, input);
         }
     }
 
-    /// A client asks a node; it is heard in the next turn.
+    /// Queues a client's request, which the node gets in the next turn.
     pub(crate) fn ask(&mut self, node: usize, id: RequestId, command: Command) {
         self.inputs
             .push_back((node, Input::Request(Box::new(Request { id, command }))));
     }
 
-    /// A turn of the shell: what came in meanwhile shares one reading of the clock.
+    /// Handles the queued inputs and the due ticks. As in a turn of the server, they share one reading of the clock.
     pub fn turn(&mut self) {
         for _ in 0..self.inputs.len() {
             let Some((node, input)) = self.inputs.pop_front() else {
@@ -242,7 +242,7 @@ impl FaultFreeCluster {
     }
 }
 
-/// Merkle trees are built and compared so seldom that the disk need not be sorted for this.
+/// Scans an unsorted disk. That is slow, but only Merkle trees need it, and they are seldom built or compared.
 fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usize) -> ScanPage {
     let is_within = |key: &RecordKey| {
         let name = key.as_bytes();

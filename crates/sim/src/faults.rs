@@ -1,9 +1,10 @@
-//! Fault injection. Every kind of fault that the setup allows strikes random hosts at random times. The history works
-//! out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions. At most a
-//! minority of clocks is off at once, since a median is all that a node can trust. At most one replica of a record is
-//! damaged at once. Only one host's disk is ever replaced by an older copy: a node learns that an actor epoch has ended
-//! from peers that remember it, and two such disks could vouch for one another. The last disk that knows the newest
-//! ring is not wiped.
+//! Fault injection: each kind of fault that the setup allows strikes random hosts at random times. The history works
+//! out what a fault destroys, so none has to be avoided for a checker's sake, with four exceptions.
+//!
+//! At most a minority of clocks is off at once, since a node can trust only their median. At most one replica of a
+//! record is damaged at once. Only one host's disk is ever replaced by an older copy, since a node learns that an actor
+//! epoch has ended from peers that remember it, and two old disks could vouch for one another. The last disk that knows
+//! the newest ring is not wiped.
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
@@ -28,10 +29,10 @@ const REST_FACTOR: u64 = 100;
 const DATA_CENTRES_STREAM: u64 = 20;
 /// Decides how full a full disk is.
 const SPACES_STREAM: u64 = 21;
-/// How many of a hundred full disks take nothing at all.
+/// The full disks that have no space at all, in percent. The others are only below their watermark.
 const GONE_PERCENT: u64 = 30;
 
-/// A fault that lasts.
+/// A fault that lasts until it is repaired, with the links or the host that it affects.
 #[derive(Debug)]
 enum Ongoing {
     Cut(Vec<(usize, usize)>),
@@ -56,7 +57,7 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    /// Faults that begin soon and end at `until_us`.
+    /// Schedules the first fault. None begins after `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, 5);
@@ -81,7 +82,7 @@ impl Faults {
         let kind = self.rng.pick(&world.setup.faults);
         self.begin(kind, history, world);
         let (low, high) = world.setup.fault_gap_us;
-        // While clients rest it is seldom.
+        // Faults are rare while clients rest.
         let factor = if world.now_us < world.setup.hostile_us {
             1
         } else {
@@ -91,7 +92,7 @@ impl Faults {
         world.schedule(at, Event::Outside(Alarm::Fault));
     }
 
-    /// A fault ends.
+    /// Ends the ongoing fault with this index.
     pub(crate) fn repair(&mut self, index: usize, world: &mut World) {
         match self.ongoing[index].take() {
             None => {}
@@ -122,7 +123,7 @@ impl Faults {
         }
     }
 
-    /// Everything that lasts ends.
+    /// Ends all ongoing faults, and makes the network reliable.
     pub(crate) fn stop(&mut self, world: &mut World) {
         world.network.calm();
         for index in 0..self.ongoing.len() {
@@ -210,7 +211,8 @@ impl Faults {
         }
     }
 
-    /// The one host whose disk is ever replaced by an older copy.
+    /// Takes the next step with the one host whose disk is ever replaced: first a copy is made, and later it is
+    /// restored.
     fn restore(&mut self, down_us: u64, world: &mut World) {
         let host = world.setup.restored;
         match world.hosts[host].copy {
@@ -221,6 +223,7 @@ impl Faults {
         }
     }
 
+    /// Lets a fault last for a random time of up to `us_max`.
     fn last(&mut self, ongoing: Ongoing, us_max: u64, world: &mut World) {
         let index = self.ongoing.len();
         self.ongoing.push(Some(ongoing));
@@ -244,7 +247,7 @@ impl Faults {
         let mut pairs: Vec<(usize, usize)> = self.peers(host, world).into_iter().map(|peer| (host, peer)).collect();
         let dcs = world.setup.dcs;
         if dcs > 1 && self.data_centres_rng.percent(50) {
-            // All of its data centre from all others.
+            // Cuts the host's whole data centre off from all others.
             let is_near = |other: &usize| dc_of(*other, dcs) == dc_of(host, dcs);
             let (near, far): (Vec<usize>, Vec<usize>) = (0..world.hosts.len()).partition(is_near);
             pairs = near
@@ -300,8 +303,8 @@ impl Faults {
         }
     }
 
-    /// An I/O error, too many open files: what is on the disk is sound, and can't be read for a while, or not every
-    /// time.
+    /// Makes some or all reads fail for a while, as with an I/O error or too many open files. The data on the disk
+    /// stays intact.
     fn fail_reads(&mut self, host: usize, world: &mut World) {
         if world.hosts[host].disk.failing_reads > 0 {
             return;
@@ -314,7 +317,8 @@ impl Faults {
         self.last(Ongoing::Reads(host), 8_000_000, world);
     }
 
-    /// A file of the store is damaged: many records at once, and what is absent can't be told either.
+    /// Damages a file of the store. That affects many records at once, and nobody can tell any more which names in its
+    /// range are absent.
     fn corrupt(&mut self, host: usize, world: &mut World) {
         let has_copies = world.ring.available().all(|bucket| world.ring.copies(bucket) > 1);
         let is_damaged = world.hosts.iter().any(|host| host.disk.has_damage());

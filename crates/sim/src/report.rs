@@ -6,7 +6,7 @@ use crate::checkers::Violation;
 use crate::coverage::Situation;
 use crate::world::World;
 
-/// What became of a seed.
+/// The result of a seed's run.
 #[derive(Debug)]
 pub struct Report {
     pub seed: u64,
@@ -16,13 +16,13 @@ pub struct Report {
     pub steps: u64,
     /// What was broken, if anything.
     pub violation: Option<Violation>,
-    /// Empty unless the run is about a split bucket.
+    /// The situations that the run has met. Empty unless it is about a split bucket.
     pub met: BTreeSet<Situation>,
     /// The last steps of each node, if a text trace was kept.
     pub last_steps: Vec<Vec<String>>,
-    /// All that happened to the nodes, if a text trace was kept.
+    /// All faults and notices of the nodes, if a text trace was kept.
     pub incidents: Vec<String>,
-    /// Every key's puts, if a text trace was kept.
+    /// Every key's puts, or every call to a consistent bucket, if a text trace was kept.
     pub traces: Vec<String>,
 }
 

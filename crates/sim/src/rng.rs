@@ -46,7 +46,7 @@ impl Rng {
         self.below(1_000) < parts
     }
 
-    /// One of these.
+    /// A random element of a slice.
     pub(crate) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.index(of.len())]
     }

@@ -21,7 +21,7 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     let Some(access) = node.ring().cluster().access() else {
         return Ok(());
     };
-    // Few of all secrets are keys at any time.
+    // Few of the drawn secrets are valid keys at any time, so most batches use one that is.
     let keys: Vec<u64> = (access.users().values().flat_map(|user| &user.keys))
         .map(|key| key.id.0)
         .collect();
@@ -71,7 +71,7 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     grants::check(access, secrets::key(number).hash, &operations, command.as_ref())
 }
 
-/// The key of each operation is its place in the batch.
+/// The text of a batch request. The key of each operation is its position in the batch.
 fn request(number: u64, operations: &[Operation]) -> String {
     let item = |(position, Operation { op, bucket }): (usize, &Operation)| {
         let rest = match *op {

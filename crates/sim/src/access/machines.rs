@@ -30,7 +30,7 @@ impl Machines {
         }
     }
 
-    /// A host takes the next step towards TLS alone; mostly one that is furthest behind.
+    /// Moves a host one step towards TLS alone. Mostly that is the host which is furthest behind, and otherwise `any`.
     pub(super) fn advance(&mut self, any: usize, world: &mut World) {
         let last = (0..world.hosts.len()).min_by_key(|host| (world.hosts[*host].transport, *host != any));
         let host = last.filter(|_| self.rng.percent(80)).unwrap_or(any);
@@ -38,7 +38,7 @@ impl Machines {
             .running_id(host)
             .is_some_and(|id| world.ring.cluster().was_removed(id));
         match world.hosts[host].transport {
-            // With a token it must learn of its removal unaided.
+            // A removed host that has a token keeps its settings: it must learn of its removal unaided.
             Transport::PlainPeers if is_removed => {}
             Transport::Plain => self.restart(host, Transport::PlainPeers, world),
             Transport::PlainPeers => self.restart(host, Transport::TlsOnly, world),
@@ -61,7 +61,7 @@ impl Machines {
         world.hosts[host].transport = transport;
     }
 
-    /// The host goes on running, or is down for a while and comes back with its disk.
+    /// Begins to remove a host's node. The host keeps running, or is down for a while and comes back with its disk.
     pub(super) fn remove(&mut self, host: usize, world: &mut World) {
         if world.ring.members().len() > VOTERS_MIN && self.can_lose_one(world) {
             self.doomed = world.running_id(host);
@@ -77,7 +77,8 @@ impl Machines {
         }
     }
 
-    /// Repeats the removal. A host that has learned of its removal may be started again, with an empty disk.
+    /// Proposes the pending removal again. A host that has learned of its removal may be started again, with an empty
+    /// disk.
     pub(super) fn tend(&mut self, world: &mut World) {
         let host = self.rng.index(world.hosts.len());
         self.doomed.take_if(|id| world.ring.cluster().was_removed(*id));
@@ -109,7 +110,8 @@ impl Machines {
     }
 }
 
-/// A wiped node takes a new member id, and another one when the first peer shows that it has forgotten something.
+/// True if a voter's disk still has the log of this member id. A wiped node takes a new member id, and another one when
+/// the first peer shows that it has forgotten something.
 fn has_its_log(voter: MemberId, world: &World) -> bool {
     let disk = &world.hosts[world.index_of(voter.node)].disk;
     let head = disk

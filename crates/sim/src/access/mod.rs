@@ -31,7 +31,7 @@ use crate::world::observations::Observation;
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.
 const TEND_US: u64 = 250_000;
-/// Peers have noticed a restart after so long, in microseconds.
+/// The time by which all peers have noticed a restart, in microseconds.
 const NOTICED_US: u64 = 2_500_000;
 /// The time that the cluster has to come to rest after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;
@@ -47,7 +47,7 @@ struct AccessRun {
     secrecy: Secrecy,
     revocation: Revocation,
     users: Users,
-    /// The operator makes no request before then.
+    /// The operator makes no request before this time, in microseconds.
     waits_until_us: u64,
 }
 
@@ -124,7 +124,7 @@ impl AccessRun {
         self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
     }
 
-    /// From the first proposal until every member knows that the cluster is secured.
+    /// True from the first proposal to secure the cluster until every member knows that it is secured.
     fn is_securing(&self) -> bool {
         let mut hosts = self
             .world
@@ -136,7 +136,7 @@ impl AccessRun {
         self.requests.has_begun() && !hosts.all(knows)
     }
 
-    /// The operator's next action.
+    /// Takes the operator's next action.
     fn act(&mut self) -> Result<(), Violation> {
         let is_securing = self.is_securing();
         let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);

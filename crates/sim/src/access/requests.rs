@@ -17,7 +17,7 @@ use crate::world::World;
 const STREAM: u64 = 92;
 /// How long a host repeats a command, in microseconds.
 const DECISION_US_MAX: u64 = 10_000_000;
-/// Few, so that the name of a dropped user is soon given again.
+/// There are few names, so that the name of a dropped user is soon given again.
 const USERS: [&str; 3] = ["ana", "bo", "cy"];
 const GRANTS: [&str; 12] = [
     "read:carts",
@@ -48,7 +48,7 @@ pub(super) struct Requests {
     /// How many secrets were drawn.
     pub drawn: u64,
     rng: Rng,
-    /// By host.
+    /// The command that each host waits for.
     open: BTreeMap<usize, Open>,
     proposed: Vec<Command>,
 }
@@ -135,7 +135,7 @@ impl Requests {
         );
     }
 
-    /// Hosts propose again what they wait for.
+    /// Each host proposes again the command that it waits for.
     pub(super) fn repeat(&mut self, world: &mut World) {
         self.open
             .retain(|host, open| world.hosts[*host].boot == open.boot && world.now_us < open.until_us);
@@ -155,7 +155,8 @@ impl Requests {
         }
     }
 
-    /// A change that was made for an older revision is made anew, unless an earlier copy of it may have counted.
+    /// A host has got the verdict on a command. A change that was refused as stale is proposed for the new revision,
+    /// unless an earlier copy of it may have been applied.
     pub(super) fn on_decided(
         &mut self,
         host: usize,

@@ -3,10 +3,10 @@
 use torc_core::access::{Authority, Key, KeyHash, KeyId, Secret};
 
 const MARKER: &str = "simulated-secret-number-";
-/// With the marker, as long as a hash.
+/// The digits of a secret's number. With the marker they are as long as a key's hash.
 const DIGITS: usize = 8;
 
-/// What a client sends. It is its own hash: the simulator has no cryptography.
+/// The secret as a client sends it. It is its own hash, since the simulator has no cryptography.
 pub(super) fn text(number: u64) -> String {
     format!("{MARKER}{number:0DIGITS$}")
 }

@@ -1,6 +1,6 @@
-//! Workload of the cluster group. With every fault a change is proposed; most get lost, or come too late. Once faults
-//! have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision
-//! that it has exposed: it may have acted on it.
+//! The workload and the checks of the cluster group. With every fault a change is proposed; most get lost, or come too
+//! late. Once faults have stopped, a last change must reach every node, and all must know the same cluster. No node may
+//! forget a decision that it has exposed, since it may have acted on it.
 
 use torc_core::base::features::UPKEEP;
 use torc_core::cluster::{Cluster, Command, Member};
@@ -19,12 +19,12 @@ const UPGRADE_START_S_MAX: u64 = 241;
 const LAST: &str = "last";
 
 impl AvailableRun {
-    /// Somebody wants a member to have another address.
+    /// Proposes another address for a random member, and checks that no node has forgotten a decision.
     pub(super) fn decide(&mut self) -> Result<(), Violation> {
         let host = self.decisions_rng.index(self.world.hosts.len());
         let address = self.decisions_rng.between(1, 9).to_string();
         let member = self.decisions_rng.index(self.world.hosts.len());
-        // Elsewhere the operator has change requests, and these would make most of them stale.
+        // In runs with ring changes, these proposals would make most of the operator's change requests stale.
         if self.world.setup.ring.is_none() {
             self.propose(host, member, |member| member.address = address.into());
         }
@@ -44,9 +44,11 @@ impl AvailableRun {
         }
     }
 
-    /// A run about an upgrade that never had one would prove nothing. Those with the hot-key workload have neither
-    /// tombstone GC nor an upgrade. The nodes are asked, not the world's ring: that keeps the highest epoch ever seen,
-    /// and a lone node whose old disk is restored decides anew below it.
+    /// Checks that a run about an upgrade has had one, or it would prove nothing. Runs with the hot-key workload have
+    /// neither tombstone GC nor an upgrade.
+    ///
+    /// It asks the nodes and not the world's ring. That keeps the highest epoch ever seen, and a lone node whose old
+    /// disk is restored decides anew below it.
     pub(super) fn check_upgraded(&self) -> Result<(), Violation> {
         let is_upgrading = self.world.setup.kind == RunKind::Upgrading && self.world.setup.tombstone_gc.is_some();
         let is_upgraded = |host| {
@@ -94,8 +96,9 @@ impl AvailableRun {
         nodes.map(|node| node.group().to_string()).collect()
     }
 
-    /// Everybody comes to know the same. If the majority was lost, the operator has rescued the group. A disk that
-    /// is older than its node believed may have decided something else once more, which release 0.3.0 can't mend.
+    /// Proposes a last change until all nodes have it and know the same cluster. If the majority was lost, the operator
+    /// has rescued the group by now. Nodes of release 0.3.0 are excused if one had an old disk: it may have committed a
+    /// second entry at one index, which that release can't mend.
     pub(super) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();

@@ -19,11 +19,11 @@ use crate::world::membership::Standing;
 /// How often a request is tried.
 const ASKED_MAX: usize = 12;
 const TIMEOUT_MS: u32 = 2_000;
-/// Small pages: their boundaries are what is tested.
+/// The keys in a page. Pages are small, because their boundaries are what is tested.
 const PAGE: u32 = 2;
 
 impl AvailableRun {
-    /// What each key shows, read at all replicas.
+    /// Reads every key at all replicas, and returns what each shows.
     pub(super) fn read_everything(&mut self) -> Result<Vec<Shown>, Violation> {
         // Repairing a damaged record may show its replica that it has forgotten something: then it rebuilds.
         for _ in 0..2 {

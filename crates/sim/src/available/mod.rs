@@ -1,5 +1,5 @@
-//! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read
-//! at all replicas, and the checkers give their verdict.
+//! Simulation of available buckets. Clients work while faults strike. Then the faults stop, the cluster comes to rest,
+//! every key is read at all replicas, and the checkers give their verdict.
 
 mod cluster_group;
 mod final_reads;
@@ -41,11 +41,11 @@ const DECISIONS_STREAM: u64 = 33;
 const CLOCKS_SETTLE_US: u64 = 45_000_000;
 /// How long anti-entropy is given to make replicas equal, in microseconds: rounds begin every five seconds.
 const HEAL_US_MAX: u64 = 60_000_000;
-/// How often that is checked, in microseconds.
+/// How often the replicas are compared meanwhile, in microseconds.
 const ROUND_US: u64 = 1_000_000;
-/// Everything must be rebuilt, and have moved, this long after that, in microseconds.
+/// How long the cluster may take to end all rebuilds and moves, in microseconds.
 const REBUILD_US_MAX: u64 = 400_000_000;
-/// A run with more steps than this does not end.
+/// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 3_000_000;
 
 /// Plays a run with available buckets. With `keeps_trace`, the report has every key's puts as text.
@@ -70,10 +70,12 @@ struct AvailableRun {
     stamps: Stamps,
     operator: Operator,
     decisions_rng: Rng,
-    /// The last entry of the cluster group that each host has shown to know.
+    /// The last entry of the cluster group that each host has been seen to know.
     decisions_known: Vec<u64>,
     hostile_us: u64,
+    /// The long absences, which begin halfway through the hostile phase, have begun.
     is_half_over: bool,
+    /// The last answer that no special workload has claimed. The final reads find theirs here.
     last_reply: Option<(RequestId, Outcome)>,
 }
 
@@ -127,7 +129,7 @@ impl AvailableRun {
         self.list_everything(&shown)
     }
 
-    /// Nobody touches anything for minutes: what comes back by itself has the time for it.
+    /// Leaves the cluster alone for minutes, so that a deleted value that would come back by itself has the time to.
     fn rest(&mut self) -> Result<(), Violation> {
         self.run_for(self.world.setup.rest_us)?;
         self.become_whole()?;
@@ -168,7 +170,7 @@ impl AvailableRun {
         Ok(())
     }
 
-    /// Faults stop, everybody is started, the cluster comes to rest.
+    /// Stops the faults, and waits until every host runs and the cluster is at rest.
     fn calm(&mut self) -> Result<(), Violation> {
         self.faults.stop(&mut self.world);
         (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
@@ -186,7 +188,7 @@ impl AvailableRun {
         self.become_whole()
     }
 
-    /// Waits until everybody is ready and every client has its answer.
+    /// Waits until every node is ready, every move is over and every client has its answer.
     fn become_whole(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + REBUILD_US_MAX;
         while !self.is_whole() {
@@ -203,7 +205,7 @@ impl AvailableRun {
         self.run_until(self.world.now_us + us)
     }
 
-    /// All replicas come to hold the same without anybody reading a key: anti-entropy alone must see to that.
+    /// Waits until all replicas hold the same. Nobody reads a key meanwhile, so anti-entropy alone must see to that.
     fn heal_unread(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + HEAL_US_MAX;
         loop {
@@ -219,7 +221,7 @@ impl AvailableRun {
         }
     }
 
-    /// Everybody reads all that it has on disk. In half of the runs nobody asks for it: then reads alone must repair.
+    /// Scrubs every disk, in half of the runs. In the other half, reads alone must repair all damage.
     fn scrub_everything(&mut self) -> Result<(), Violation> {
         if self.world.setup.seed.is_multiple_of(2) {
             return Ok(());
@@ -232,7 +234,7 @@ impl AvailableRun {
         scrubbing::check(&self.world)
     }
 
-    /// A store that failed while the faults were ending: its operator restarts the node.
+    /// Restarts the nodes whose stores failed while the faults were ending, as an operator would.
     fn restart_failed(&mut self) {
         for host in 0..self.world.hosts.len() {
             if self.world.hosts[host].disk.is_out_of_service {

@@ -116,14 +116,14 @@ impl AvailableRun {
         let (this, place) = (&self.world.hosts[host], self.world.ring.partitions().place_of(&name));
         let is_clearing = this.disk.is_clearing(place);
         if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
-            // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
+            // A host on an older disk has set the record aside. To that host, and so to the cluster, it is lost.
             self.redis.on_lost(&name);
             self.hot_key.on_lost(&name, &mut self.world);
             let before = Records::from([(name, record)]);
             self.history.on_lost(host, &before, LossKind::Known, &self.world);
             return Ok(());
         }
-        // A node that reads don't ask may clean up: it has left, or restarts its transfer.
+        // A node that reads don't ask may delete its copy: it has left the partition, or restarts its transfer.
         if is_clearing
             && self
                 .world

@@ -12,11 +12,11 @@ use crate::world::lifecycle::Death;
 /// The longest that tombstone GC takes in a calm cluster, in microseconds.
 const GC_US: u64 = 260_000_000;
 
-/// How much longer than clients go on a host is away, in microseconds.
+/// How long an absent host stays down after the clients have stopped, in microseconds.
 const AWAY_US: u64 = 230_000_000;
 
 impl AvailableRun {
-    /// Operators trigger tombstone GC, again and again.
+    /// Triggers tombstone GC at every host, and schedules the next time.
     pub(super) fn trigger_tombstone_gc(&mut self) {
         let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
@@ -36,7 +36,7 @@ impl AvailableRun {
         self.world.schedule(at, Event::Outside(Alarm::Gc));
     }
 
-    /// A copy of a disk is put away for long, and a host goes away for long.
+    /// Makes the copy of a disk that is restored much later, and stops the host that is to be away for minutes.
     fn begin_absences(&mut self, plan: &GcPlan) {
         let restored = self.world.setup.restored;
         if self.is_half_over {
@@ -51,7 +51,7 @@ impl AvailableRun {
         }
     }
 
-    /// Everything dead is collected; then the one disk that is ever replaced is restored from its old copy.
+    /// Lets tombstone GC collect all dead records, and then restores the old copy of a disk.
     pub(super) fn gc_in_calm(&mut self) -> Result<(), Violation> {
         self.run_for(GC_US)?;
         if self.world.setup.ring.is_some() {
@@ -67,8 +67,8 @@ impl AvailableRun {
         self.heal_unread()
     }
 
-    /// New replicas and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their
-    /// promises.
+    /// Moves partitions once more, to replicas and fallbacks that have promised nothing to tombstone GC. Then all nodes
+    /// reconnect, and so compare their promises.
     fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.run_for(ROUND_US)?;

@@ -29,13 +29,13 @@ pub(crate) fn check(
         let disk = &world.hosts[replica].disk;
         disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
     };
-    // What was replaced and pruned before its client heard of it does not show any more.
+    // A put that was replaced and pruned before its client got the answer can't be found in any context.
     if history.was_pruned(id) {
         return Ok(());
     }
     let dcs = world.setup.dcs;
-    // Any replica that took part would have refused an old ring. Without one, nobody can tell a node that the key has
-    // more replicas now.
+    // Any replica that took part would have refused an old ring. If only fallbacks did, nobody could tell the node that
+    // the key has more replicas now.
     let is_without_replicas = !put.strict && !key.replicas.iter().any(|replica| held(*replica));
     let known = key
         .replicas_known_to(asked, world)

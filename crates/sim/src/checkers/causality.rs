@@ -23,10 +23,10 @@ pub(crate) fn check(history: &History, host: usize, changed: &Changed, world: &W
             continue;
         }
         let Some(put) = history.puts.get(id) else { continue };
-        // One request at two replicas leaves two dots, of which one goes.
+        // A request that two replicas have stamped has two dots, and a merge drops one of them.
         let is_repeated =
             put.request.is_some() && put.dots.iter().any(|other| other != dot && covers(&after.seen, *other));
-        // A reader is not shown what has expired, and replaces it all the same.
+        // A read does not show an expired value, but its context covers it, so the next put replaces it.
         if is_repeated || put.may_have_expired(world.now_us) || history.was_seen(id) {
             continue;
         }

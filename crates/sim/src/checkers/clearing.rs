@@ -35,7 +35,8 @@ pub(crate) fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Re
     Ok(())
 }
 
-/// A read that shows nothing: what was acknowledged before it must have been deleted, expired, or cleared.
+/// Judges a read that shows nothing. Every put that was acknowledged before it must have been deleted, expired or
+/// cleared.
 fn check_hidden(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
     let info = &history.keys[key];
     let puts = || info.puts.iter().map(|&id| &history.puts[id]);
@@ -77,7 +78,8 @@ pub(crate) fn may_be_cleared(history: &History, id: PutId) -> bool {
     })
 }
 
-/// True if the put was acknowledged before the clear began, by replicas of which the clear has heard.
+/// True if the clear must hide the put: that was acknowledged before the clear began, by replicas of which the clear
+/// has asked at least one.
 fn hides(flush: &Flush, put: &PutHistory, n: u8, lost_at_us: Option<u64>) -> bool {
     flush.fate == WriteFate::Acknowledged
         && flush.is_strict
@@ -85,7 +87,7 @@ fn hides(flush: &Flush, put: &PutHistory, n: u8, lost_at_us: Option<u64>) -> boo
         && put.fate == WriteFate::Acknowledged
         && put.strict
         && put.ended_us < flush.started_us
-        // A request that is asked again may be applied again, later, by a replica that knows of no answer to it.
+        // A repeated request may be applied again later, by a replica that knows of no answer to it.
         && put.attempts == 1
         && put.w + flush.r > n
         && lost_at_us.is_none_or(|at| at < put.started_us)

@@ -43,7 +43,7 @@ fn are_equal(name: &RecordKey, replicas: &[usize], world: &World) -> Result<(), 
         return Violation::new("convergence", words);
     }
     let mut first: Option<(usize, Vec<u8>)> = None;
-    // Of a damaged record nobody knows until it is read or scrubbed.
+    // No node knows of a damaged record until it is read or scrubbed.
     let readable = |replica: &&usize| !world.hosts[**replica].disk.is_damaged(name);
     for &replica in replicas.iter().filter(readable) {
         let bytes = world

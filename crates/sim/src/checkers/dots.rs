@@ -9,7 +9,7 @@ use torc_core::model::key::RecordKey;
 use crate::checkers::Violation;
 use crate::world::disk::Changed;
 
-/// What each dot of each key was first seen to name.
+/// The payload with which each dot of each key was first seen.
 #[derive(Debug, Default)]
 pub(crate) struct Dots {
     known: BTreeMap<(RecordKey, Dot), Payload>,
@@ -21,7 +21,7 @@ impl Dots {
         match &*changed.after {
             Record::Siblings(record) => {
                 let before = changed.before.as_deref().and_then(Record::as_siblings);
-                // What the store held was judged when it came.
+                // The siblings that the store had before were judged when they came.
                 let is_new = |sibling: &&_| before.is_none_or(|before| !before.siblings.contains(sibling));
                 for (dot, version) in record.siblings.iter().filter(is_new) {
                     self.check_one(&changed.key, *dot, &version.payload)?;

@@ -22,7 +22,7 @@ pub(crate) fn check(
         return Ok(());
     }
     for &id in &shown.puts {
-        // The replica that answered may be none any more.
+        // The host that answered may no longer be a replica, so all hosts count.
         let is_durable = (0..world.hosts.len()).any(|replica| {
             let disk = &world.hosts[replica].disk;
             let record = disk.believed(&key.name).map(AsRef::as_ref);
@@ -36,7 +36,7 @@ pub(crate) fn check(
                     .any(|record| holds(history, id, Some(record)))
             })
         };
-        // Replaced and pruned since, or cleaned up while the answer was in flight.
+        // The put may have been replaced and pruned since, or its copy cleaned up while the answer was in flight.
         let mut cleared = key.cleared_out.iter().filter(|copy| copy.at_us >= sent_us);
         let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.record)));
         if !is_durable && !is_kept() && !is_gone() {

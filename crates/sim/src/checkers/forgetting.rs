@@ -18,11 +18,10 @@ use crate::world::disk::Changed;
 /// How a record's context shrank.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Forgot {
-    /// It did not.
     Nothing,
-    /// Some entries, in a put.
+    /// A put has dropped some entries.
     Pruned,
-    /// Entries of finished actor epochs.
+    /// Entries of finished actor epochs were dropped without a put.
     Folded,
 }
 
@@ -133,7 +132,7 @@ fn actors(seen: &Context) -> impl Iterator<Item = ActorId> + '_ {
     tops(seen).map(|dot| dot.actor)
 }
 
-/// Dots that stand for all that was seen.
+/// The highest dot of each actor in a context's vector, and its single dots.
 fn tops(seen: &Context) -> impl Iterator<Item = Dot> + '_ {
     let vector = seen.vector().iter().map(|&(actor, counter)| Dot { actor, counter });
     vector.chain(seen.dots().iter().copied())

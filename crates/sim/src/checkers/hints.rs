@@ -11,7 +11,7 @@ use crate::history::History;
 use crate::world::World;
 use crate::world::data_centres::answers_of;
 
-/// Judges a host that keeps a hint no longer.
+/// Judges a host that has dropped a hint.
 pub(crate) fn check_delivered(
     history: &History,
     host: usize,
@@ -22,8 +22,9 @@ pub(crate) fn check_delivered(
         return Ok(());
     };
     let key = &history.keys[key];
-    // What a replica has lost since it confirmed it, or forgot when its context was pruned, it cannot show. A host on
-    // an older disk drops the hints that it finds there: they may long have been delivered, deleted and collected.
+    // A replica can't show what it has lost since it confirmed it, or what was pruned from its context. And a host on
+    // an older disk rightly drops the hints that it finds there: they may long have been delivered, deleted and
+    // collected.
     if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
         return Ok(());
     }

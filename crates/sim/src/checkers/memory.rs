@@ -7,9 +7,9 @@ use crate::world::World;
 /// What a node may hold, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// Handed to its disk.
+    /// The bound for commits that its disk has not answered.
     pub of_disk: usize,
-    /// In the core, for both modes of bucket.
+    /// The bound for the core's backlog and its groups' logs together.
     pub of_core: usize,
 }
 

@@ -32,7 +32,7 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
     pub property: &'static str,
-    /// What was seen.
+    /// What the checker has seen, as text.
     pub what: String,
 }
 
@@ -42,7 +42,7 @@ impl Violation {
         Err(Self { property, what })
     }
 
-    /// An assertion failed.
+    /// The violation for a failed assertion.
     #[must_use]
     pub(crate) fn of_panic(panic: &(dyn Any + Send)) -> Self {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

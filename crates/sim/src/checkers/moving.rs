@@ -17,7 +17,8 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         if put.fate != WriteFate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
             continue;
         }
-        // The same ring may have removed a replica. That loss is told only after the change.
+        // The same ring may have removed a replica. The history learns of that loss only after this check, so the
+        // replica still counts.
         let removed = key.replicas.iter().filter(|replica| world.is_removed(**replica));
         let had_it =
             |replica: &&usize| history.holds(id, world.hosts[**replica].disk.believed(&key.name).map(AsRef::as_ref));

@@ -16,7 +16,7 @@ pub(crate) struct StrictRead {
     pub started_us: u64,
     /// When it was answered.
     pub ended_us: u64,
-    /// Answers that it waited for.
+    /// How many replicas it waited for.
     pub r: u8,
     /// What it showed.
     pub shown: Shown,
@@ -28,7 +28,8 @@ impl StrictRead {
     }
 }
 
-/// Judges a strict read by the puts and strict reads before it, and adds it to those. They are sorted by their clocks.
+/// Judges a strict read by the puts and strict reads before it, and adds it to `earlier`, which is sorted by the clocks
+/// that the reads showed.
 pub(crate) fn check(
     history: &History,
     key: KeyId,
@@ -38,7 +39,7 @@ pub(crate) fn check(
     check_puts(history, key, &read)?;
     let info = &history.keys[key];
     if info.keeps_siblings() {
-        // No read can fall behind one of which everything has been replaced.
+        // An earlier read no longer matters once all that it showed has been replaced.
         earlier.retain(|before| before.shown.puts.iter().any(|id| info.lookup.standing.contains(id)));
     }
     let place = earlier.partition_point(|before| before.clock() <= read.clock());
@@ -81,7 +82,7 @@ fn check_reads(history: &History, key: KeyId, read: &StrictRead, earlier: &[Stri
         .iter()
         .filter(|before| before.ended_us < read.started_us && before.r <= read.r)
     {
-        // What was lost in between nobody can show.
+        // No read can show what was lost between the two.
         if info.lost_at_us.is_some_and(|at| at >= before.started_us) {
             continue;
         }

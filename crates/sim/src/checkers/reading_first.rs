@@ -1,7 +1,8 @@
 //! Checker of puts that read first (SET and DEL of Redis in a bucket with siblings). A strict one replaces every strict
-//! write that was acknowledged before it was sent, where its r and that write's w overlap. `causality` checks the
-//! converse, that it replaces nothing that no read could have found when it was stamped: it counts as having seen only
-//! what could be found.
+//! write that was acknowledged before it was sent, where its r and that write's w overlap.
+//!
+//! `causality` checks the converse: such a put replaces nothing that no read could have found when it was stamped,
+//! since the history counts only that as seen.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ pub(crate) struct Stamps {
 }
 
 impl Stamps {
-    /// Notes what a host asks its store for: a version that nobody has asked for before was stamped there just now.
+    /// Judges a record that a host asks its store to write. A version in it that no host has written before was stamped
+    /// there just now.
     pub(crate) fn check(
         &mut self,
         history: &mut History,
@@ -49,7 +51,7 @@ impl Stamps {
                     }
                 }
                 Some(_) => {}
-                // Its answer will tell which put it belongs to.
+                // A tombstone does not name its delete. The delete's answer will name the dot.
                 None => {
                     let since_us = history.first_unclaimed_us(key).unwrap_or(world.now_us);
                     let stamp = history.stamp_of(key, record, since_us, world);
@@ -61,7 +63,7 @@ impl Stamps {
     }
 }
 
-/// Judges a put that was just acknowledged: if it is a delete, it is known now what it stamped.
+/// Judges a put that was just acknowledged. If it is a delete, its answer tells which tombstone it has stamped.
 pub(crate) fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     if !put.is_delete {

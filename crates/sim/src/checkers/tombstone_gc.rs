@@ -13,7 +13,7 @@ use crate::history::contexts::covers;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 
-/// How far a sound clock may be off, with what its median may be off, in milliseconds.
+/// How far a healthy clock may be off, including the error of the median that it is compared with, in milliseconds.
 const SKEW_MS_MAX: u64 = 30_000;
 
 /// Checks a host that has collected a record.
@@ -44,7 +44,7 @@ pub(crate) fn check_removed(
     if key.lost_at_us.is_some() || key.is_pruned() {
         return Ok(());
     }
-    // Also a node that copies the partition, or has yet to clean it up.
+    // All hosts count, since one may be copying the partition, or have yet to clean it up.
     for replica in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
         if let Some(held) = world.current(replica, name)
             && !world.hosts[replica].disk.is_damaged(name)

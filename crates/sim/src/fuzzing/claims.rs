@@ -30,11 +30,11 @@ const PARTITIONS: u32 = 16;
 /// The node whose messages are altered, if there is one.
 const BROKEN: usize = 2;
 const TURN_MS: u64 = 20;
-/// Nodes know one another by then.
+/// The time that the nodes are given to greet one another, in milliseconds.
 const START_MS: u64 = 2_500;
 /// Longer than any deadline of these clients.
 const GIVE_UP_AFTER_MS: u64 = 10_000;
-/// Most actions of a script.
+/// The most actions that a script may take.
 const ACTIONS_MAX: usize = 64;
 /// What clients write to; the last one is a field's name as well.
 const KEYS: [&str; 4] = ["a", "b", "c", "f"];
@@ -44,7 +44,7 @@ const FRESH: &str = "fresh";
 #[derive(Debug)]
 struct Play<'a> {
     cluster: FaultFreeCluster,
-    /// Without a secret, so that clients can forge all that they are given.
+    /// The seals have no secret, so that clients can forge all that they are given.
     seals: Seals,
     connections: Vec<Connection>,
     script: Script<'a>,
@@ -345,7 +345,7 @@ impl<'a> Play<'a> {
             self.judge_siblings(key, writer, reader)?;
             self.judge_redis(key, writer, reader)?;
         }
-        // Whoever fetches anything anew has begun by now.
+        // A node that was tricked into a rebuild has begun it after this time.
         self.pass_ms(1_000);
         for (node, notice) in &self.cluster.notices {
             if matches!(
@@ -373,7 +373,7 @@ impl<'a> Play<'a> {
         Ok(())
     }
 
-    /// An honest client reads a key and writes what it has seen anew.
+    /// An honest client reads a key, replaces what it has seen, and must read its own value back.
     fn judge_siblings(&mut self, key: &str, writer: usize, reader: usize) -> Result<(), String> {
         let path = format!("/v1/kv/default/{key}");
         let seen = self.http(writer, &format!("GET {path}\n\n"), b"")?;
@@ -390,7 +390,7 @@ impl<'a> Play<'a> {
         Ok(())
     }
 
-    /// The same in a bucket in which the last writer wins.
+    /// An honest client sets a key in the lww bucket, and must read its own value back.
     fn judge_redis(&mut self, key: &str, writer: usize, reader: usize) -> Result<(), String> {
         for node in [writer, reader] {
             self.call(node, &[b"TORC.USE", b"redis"])?;

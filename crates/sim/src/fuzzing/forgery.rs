@@ -8,19 +8,19 @@ use torc_core::model::seal::{SEAL_BYTES, Seal};
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::{decode, encode};
 
-/// Most changes of one thing.
+/// The most changes that are made to one token or message.
 const CHANGES_MAX: usize = 3;
 
-/// Choices, one byte after another; zeros once it is over.
+/// A source of choices, which takes one byte for each. It gives zeros once its bytes are used up.
 #[derive(Clone, Debug)]
 pub(crate) struct Script<'a> {
     left: &'a [u8],
 }
 
-/// What is at the end of bytes that a node gave a client, and must fit them.
+/// The check value at the end of a token, which must fit its bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Ending<'a> {
-    /// A seal of this thing, which clients of a cluster without a secret can make.
+    /// A seal, which clients of a cluster without a secret can make.
     Seal(&'a Seal),
     /// A CRC32C.
     Checksum,
@@ -46,7 +46,7 @@ impl Ending<'_> {
 pub(crate) trait Given: Sized {
     /// Its bytes, as far as they can be changed.
     fn opened(&self) -> Vec<u8>;
-    /// The same of changed bytes.
+    /// Encodes changed bytes as the node would.
     fn closed(bytes: Vec<u8>) -> Self;
 }
 
@@ -71,7 +71,6 @@ impl Given for Bytes {
 }
 
 impl<'a> Script<'a> {
-    /// From its beginning.
     #[must_use]
     pub(crate) fn new(script: &'a [u8]) -> Self {
         Self { left: script }
@@ -96,12 +95,12 @@ impl<'a> Script<'a> {
         usize::from(self.byte()) % bound
     }
 
-    /// One of these.
+    /// Chooses an element of a slice.
     pub(crate) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len())]
     }
 
-    /// Some bytes.
+    /// Takes up to 39 bytes of the script.
     pub(crate) fn bytes(&mut self) -> &'a [u8] {
         let count = self.below(40).min(self.left.len());
         let (bytes, rest) = self.left.split_at(count);
@@ -109,7 +108,7 @@ impl<'a> Script<'a> {
         bytes
     }
 
-    /// A number of any size: most are small, some are at an end.
+    /// Chooses a number: a small one, one near a power of two, or one near the largest.
     pub(crate) fn number(&mut self) -> u64 {
         let (bits, byte) = (self.below(65) as u32, u64::from(self.byte()));
         match bits {
@@ -119,14 +118,14 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// One of these, as it was given, or changed with an ending that fits; `None` if there is none, or if nothing is
-    /// sent.
+    /// Chooses one of these tokens, as it was given or changed with an ending that fits; `None` if there is none, or if
+    /// the client is to send none.
     pub(crate) fn pick_changed<T: Given + Clone>(&mut self, of: &[T], ending: Ending<'_>) -> Option<T> {
         let choice = self.below(8);
         if choice == 0 || of.is_empty() {
             return None;
         }
-        // The last ones count most.
+        // Only the four newest tokens are used.
         let given = &of[of.len() - 1 - self.below(of.len().min(4))];
         let Some(changes) = self.below(CHANGES_MAX + 2).checked_sub(1) else {
             return Some(given.clone());

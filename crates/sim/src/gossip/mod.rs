@@ -21,13 +21,13 @@ use torc_core::protocol::wire::encode_frame;
 
 use crate::rng::Rng;
 
-/// Of so many messages one is encoded, to know how long they are.
+/// One message of so many is encoded, to measure their size.
 const MEASURED_ONE_OF: u64 = 16;
 
 /// What the network does to every message.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkQuality {
-    /// Of a thousand messages so many are lost.
+    /// How many messages of a thousand are lost.
     pub loss_per_mille: u64,
     /// The shortest and the longest delay, in microseconds.
     pub delay_us: (u64, u64),
@@ -51,13 +51,13 @@ impl LinkQuality {
 pub struct BeliefChange {
     /// When, in microseconds.
     pub at_us: u64,
-    /// Who believes it.
+    /// The node whose belief has changed.
     pub at: usize,
-    /// Of whom.
+    /// The node that the belief is about.
     pub of: usize,
-    /// What was believed.
+    /// The belief before.
     pub from: Liveness,
-    /// What is.
+    /// The belief now.
     pub to: Liveness,
     pub reason: Reason,
 }
@@ -66,7 +66,7 @@ pub struct BeliefChange {
 struct Host {
     gossip: Option<Gossip>,
     boot: u64,
-    /// Paused until then.
+    /// The node is paused until this time, and its messages wait.
     paused_until_us: u64,
     waiting: Vec<(NodeId, GossipMessage)>,
 }
@@ -128,7 +128,7 @@ pub struct GossipSim {
 }
 
 impl GossipSim {
-    /// So many nodes, all connected, that have just started.
+    /// A cluster of `nodes` nodes that have just started, and are all connected.
     #[must_use]
     pub fn new(nodes: usize, links: LinkQuality, seed: u64) -> Self {
         let host = || Host {
@@ -175,7 +175,7 @@ impl GossipSim {
         gossip.map_or(Liveness::Suspect, |gossip| gossip.liveness(node_of(of)))
     }
 
-    /// The mean length of a message with all that goes around it, in bytes, and how many a node sends a second.
+    /// The mean length of a message's frame, in bytes.
     #[must_use]
     pub(crate) fn bytes_a_message(&self) -> f64 {
         self.measured_bytes as f64 / self.measured_messages.max(1) as f64
@@ -200,7 +200,7 @@ impl GossipSim {
         self.hosts[index].gossip = Some(gossip);
         self.hosts[index].waiting.clear();
         self.after(index);
-        // Not all at once.
+        // The nodes' first ticks are spread over a second.
         let at_us = self.now_us + self.rng.below(1_000_000);
         self.schedule(at_us, Event::Tick(index, boot));
     }
@@ -306,7 +306,7 @@ impl GossipSim {
                     to,
                     reason,
                 }),
-                // What is cut here stays cut on a fresh connection, and whom to route to is not asked here.
+                // A cut here outlasts a new connection, and nothing is routed.
                 Output::Reachable { .. } | Output::Reconnect { .. } => {}
             }
         }
@@ -333,7 +333,7 @@ impl GossipSim {
     }
 }
 
-/// The node of an index: ids as far apart as names make them.
+/// The id of the node with this index. Ids are spread as widely as hashes of names would be.
 fn node_of(index: usize) -> NodeId {
     NodeId((index as u32).wrapping_mul(0x9e37_79b9))
 }

@@ -9,7 +9,7 @@ use crate::rng::Rng;
 
 const SECOND_US: u64 = 1_000_000;
 const SETTLE_US: u64 = 60 * SECOND_US;
-/// By then everybody believes the same again.
+/// The time after a fault by which all nodes must agree again, in microseconds.
 const HEALED_US: u64 = 30 * SECOND_US;
 
 /// Runs every scenario once.

@@ -19,9 +19,8 @@ pub(crate) struct KeyHistory {
     pub n: u8,
     /// The bucket's w, as a number.
     pub w: u8,
-    /// Its record's name.
     pub name: RecordKey,
-    /// As commands name it.
+    /// The key as commands name it.
     pub target: Target,
     /// Hosts of its replicas.
     pub replicas: Vec<usize>,
@@ -29,22 +28,20 @@ pub(crate) struct KeyHistory {
     pub fallbacks: Vec<usize>,
     /// Each time that it got more replicas.
     pub grown: Vec<Growth>,
-    /// Since when one of its replicas is changing.
+    /// Since when one of its replicas is being replaced, in microseconds.
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
-    /// Indexes into them.
     pub lookup: Lookup,
-    /// When a replica last lost something of it.
+    /// When a replica or a fallback last lost a copy of it, in microseconds.
     pub lost_at_us: Option<u64>,
-    /// Records that hosts have cleaned up because they were no replicas, and when.
+    /// The copies that hosts have deleted because they were no replicas.
     pub cleared_out: Vec<CleanedUp>,
-    /// Hints for removed replicas that these hosts have handed to the other replicas.
     pub handed_over: Vec<HandedOver>,
-    /// Client request ids used so far.
+    /// How many of its puts had a request id.
     pub request_ids: usize,
-    /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
-    /// theirs may come back.
+    /// The actors that a host has reported as pruned from the key's context, each with that host. Old versions by these
+    /// actors may come back.
     pub pruned: BTreeSet<(usize, ActorId)>,
 }
 
@@ -70,19 +67,18 @@ pub(crate) struct HandedOver {
 }
 
 impl KeyHistory {
-    /// Some context of it was pruned.
+    /// True if some host has pruned its context.
     #[must_use]
     pub(crate) fn is_pruned(&self) -> bool {
         !self.pruned.is_empty()
     }
 
-    /// Acknowledged means synced.
+    /// True if its bucket acknowledges a write only once that is synced.
     #[must_use]
     pub(crate) fn is_synced(&self) -> bool {
         self.bucket.durability == Durability::Synced && self.bucket.storage == StorageClass::Disk
     }
 
-    /// Keeps siblings.
     #[must_use]
     pub(crate) fn keeps_siblings(&self) -> bool {
         self.bucket.conflict == Conflict::Siblings

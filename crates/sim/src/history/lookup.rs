@@ -1,4 +1,5 @@
-//! Indexes of the few puts of a key that matter for an answer. A key may have thousands, and every answer is checked.
+//! Indexes into the puts of a key. A key may have thousands of puts, and every answer is checked, but only a few puts
+//! matter for each.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +11,9 @@ use crate::history::puts::{PutId, WriteFate};
 
 #[derive(Debug, Default)]
 pub(crate) struct Lookup {
-    /// Puts of values, until a put that had seen them is acknowledged.
+    /// The puts of values that no acknowledged put had seen.
     pub standing: BTreeSet<PutId>,
-    /// Puts by the clocks that they were answered (lww).
+    /// In an lww bucket: the acknowledged puts, by the clock in their answers.
     pub by_clock: BTreeSet<(Option<Hlc>, PutId)>,
     /// Puts that have a dot in common with another.
     pub sharing: BTreeSet<PutId>,
@@ -20,7 +21,7 @@ pub(crate) struct Lookup {
 }
 
 impl History {
-    /// A put travels under this dot.
+    /// Notes that a put was stamped with this dot.
     pub(crate) fn name(&mut self, id: PutId, dot: Dot) {
         let Some(put) = self.puts.get_mut(id) else { return };
         if !put.dots.insert(dot) {
@@ -32,7 +33,7 @@ impl History {
         }
     }
 
-    /// Files what is known of a put, if it is acknowledged. That fate is final.
+    /// Enters a put into the indexes, if it is acknowledged. That fate is final.
     pub(crate) fn file(&mut self, id: PutId) {
         let put = &self.puts[id];
         if put.fate != WriteFate::Acknowledged {

@@ -12,7 +12,7 @@ use crate::world::image::Records;
 use crate::world::observations::LossKind;
 
 impl History {
-    /// A host lost some of what it was believed to hold.
+    /// Notes that a host has lost some of the records `before`, which it was believed to hold.
     pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: LossKind, world: &World) {
         for (name, record) in before {
             let after = world.believed(host, name);
@@ -53,9 +53,9 @@ impl History {
                 .into_iter()
                 .filter(|&replica| replica != host)
                 .count();
-            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are
-            // rebuilding, and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of
-            // those: then the rebuild is sure to meet w−1 holders.
+            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had the put, those that have lost
+            // it are rebuilding, and fewer than n−w+1 of the others never had it. A put with a smaller w of its own may
+            // have missed more replicas, so the rebuild is sure to find it only if w−1 still hold it.
             let had_w = self.puts[id].w >= key.w;
             let is_bridged = !is_silent && holders > 0 && (had_w || holders + 1 >= usize::from(key.w));
             self.puts[id].is_quorum_void |= !is_bridged;
@@ -64,7 +64,8 @@ impl History {
         }
     }
 
-    /// A replica lost what had cleared a partition: what that hides is as if the replica had lost it.
+    /// A replica has lost the record that marks a partition as cleared. That counts as a loss for every key of the
+    /// partition, since what the clear hid may show again.
     fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
         self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
         let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
@@ -74,7 +75,8 @@ impl History {
         }
     }
 
-    /// The only copy of some keys is an older one: nobody else remembers what had been collected of them.
+    /// A host's disk has gone back in time. For keys of which it is the only replica, nobody remembers what tombstone
+    /// GC had collected.
     fn on_rolled_back(&mut self, host: usize, world: &World) {
         for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
             key.lost_at_us = Some(world.now_us);
@@ -84,7 +86,8 @@ impl History {
         }
     }
 
-    /// What a host knew to have lost it knows no longer: its disk is one that had not lost it yet, or never had it.
+    /// A host's disk has gone back in time, so the host no longer knows that it had lost some puts. A read quorum may
+    /// miss those, unless the old disk has them.
     fn on_mark_lost(&mut self, host: usize, world: &World) {
         for id in 0..self.puts.len() {
             let name = &self.keys[self.puts[id].key].name;
@@ -94,7 +97,7 @@ impl History {
         }
     }
 
-    /// A host lost its hints of these records. They may have been all there was.
+    /// A host has lost its hints of these records, which may have been their only copies.
     pub(crate) fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
         for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
             self.on_copy_gone(key, world);
@@ -106,8 +109,8 @@ impl History {
         self.void_what_is_gone(key, world);
     }
 
-    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on
-    /// an older disk delivers nothing that it finds there.
+    /// A host has dropped a hint. If the replicas have lost the record meanwhile, that was its last copy: a host on an
+    /// older disk delivers none of the hints that it finds there.
     pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
         if self.keys[key].lost_at_us.is_some() {

@@ -36,21 +36,21 @@ pub(crate) struct History {
     pub keys: Vec<KeyHistory>,
     /// All puts and deletes.
     pub puts: Vec<PutHistory>,
-    /// All clears.
+    /// All clears of the lww bucket.
     pub flushes: Vec<Flush>,
-    /// Stamps of tombstones of which nobody knows yet whose they are.
+    /// What each tombstone replaced, for those tombstones whose delete is not known yet.
     pub unclaimed: BTreeMap<(KeyId, Dot), Stamp>,
     by_name: BTreeMap<RecordKey, KeyId>,
 }
 
 impl History {
-    /// The keys of a setup.
+    /// An empty history of the keys that the setup names.
     #[must_use]
     pub(crate) fn new(world: &World) -> Self {
         let mut history = Self::default();
         for bucket in world.catalog.iter() {
             for number in 0..world.setup.load.keys {
-                // Some are sort keys of one key.
+                // Every third record is a sort key under the partition key of the one before.
                 let (key, sort) = match number % 3 {
                     2 => (format!("k{}", number - 1), format!("s{number}")),
                     _ => (format!("k{number}"), String::new()),
@@ -61,7 +61,6 @@ impl History {
         history
     }
 
-    /// One more key.
     pub(crate) fn add_key(&mut self, bucket: &Arc<Bucket>, key: &str, sort: &str, world: &World) -> KeyId {
         let hash = placement_hash(&bucket.name, key.as_bytes());
         let name = RecordKey::new(bucket.id, hash, key.as_bytes(), sort.as_bytes());
@@ -99,7 +98,7 @@ impl History {
         self.by_name.get(name).copied()
     }
 
-    /// A put is about to be sent.
+    /// Adds a put that is about to be sent.
     pub(crate) fn begin(&mut self, put: PutHistory) -> PutId {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
@@ -115,7 +114,7 @@ impl History {
         id
     }
 
-    /// An attempt of a put is over.
+    /// Notes how an attempt of a put has ended, and the context that it was answered.
     pub(crate) fn end(&mut self, id: PutId, fate: WriteFate, answer: Option<ClientContext>, world: &World) {
         let put = &mut self.puts[id];
         put.ended_us = world.now_us;
@@ -126,7 +125,7 @@ impl History {
             _ => WriteFate::Unknown,
         };
         let Some(answer) = answer else { return };
-        // No replica may have it yet: fallbacks may have taken it for them.
+        // The answer names the put's dots. No replica may have stored them yet, if fallbacks have taken the put.
         let dots = own_dots(put.sent.as_ref(), &answer);
         put.answers.push(answer);
         let key = &self.keys[put.key];
@@ -136,7 +135,7 @@ impl History {
         self.void_if_gone(id, world);
     }
 
-    /// A record changed in a store: learn under which dots values travel.
+    /// Learns from a changed record which dots and timestamps belong to which puts.
     pub(crate) fn learn(&mut self, changed: &Changed) {
         match &*changed.after {
             Record::Siblings(record) => {
@@ -156,7 +155,8 @@ impl History {
         }
     }
 
-    /// A replica has collected a dead record: the only promise left is that it does not come back.
+    /// Notes that a replica has collected a dead record. The only promise left of its puts is that they do not come
+    /// back.
     pub(crate) fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
@@ -169,8 +169,8 @@ impl History {
         }
     }
 
-    /// A replica has taken entries out of a context because all replicas hold the same. What they stood for is promised
-    /// no more, but that it does not come back.
+    /// Notes that a replica has folded a context: it has dropped entries because all replicas hold the same. The only
+    /// promise left of the puts that those stood for is that they do not come back.
     pub(crate) fn on_folded(&mut self, changed: &Changed) {
         let Some(key) = self.key_of(&changed.key) else { return };
         for id in self.keys[key].puts.clone() {
@@ -183,13 +183,13 @@ impl History {
         }
     }
 
-    /// A host has said that it pruned a context.
+    /// Notes a host's notice that it has pruned these actors from a context.
     pub(crate) fn on_pruned(&mut self, host: usize, name: &RecordKey, dropped: &[ActorId]) {
         let Some(key) = self.key_of(name) else { return };
         self.keys[key].pruned.extend(dropped.iter().map(|actor| (host, *actor)));
     }
 
-    /// True if some replica has pruned a dot of this put: whether others hold it does not show any more.
+    /// True if some replica has pruned a dot of this put. Contexts no longer show who holds it then.
     #[must_use]
     pub(crate) fn was_pruned(&self, id: PutId) -> bool {
         let put = &self.puts[id];
@@ -210,7 +210,7 @@ impl History {
         self.keepers_for(id, world, |_| true)
     }
 
-    /// Those that keep it for replicas of a kind.
+    /// As [`Self::keepers`], but only hints for the replicas that `is_for` accepts count.
     pub(crate) fn keepers_for<'a>(
         &'a self,
         id: PutId,

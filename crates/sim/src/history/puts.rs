@@ -8,16 +8,16 @@ use torc_core::model::quorum::QuorumSize;
 
 use crate::history::contexts::clock_of;
 
-/// Index of a put or delete.
+/// An index into `History::puts`.
 pub(crate) type PutId = usize;
 
-/// Index of a key.
+/// An index into `History::keys`.
 pub(crate) type KeyId = usize;
 
 /// How a put ended, as far as its client knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WriteFate {
-    /// Not yet.
+    /// It has not ended yet.
     Pending,
     /// Its quorum has it.
     Acknowledged,
@@ -31,28 +31,27 @@ pub(crate) enum WriteFate {
 #[derive(Debug)]
 pub(crate) struct PutHistory {
     pub key: KeyId,
-    /// Writes a tombstone.
     pub is_delete: bool,
     /// It replaces what a quorum read at its replica finds.
     pub reads_first: bool,
-    /// No record is left that has seen what it replaced.
+    /// Of a put that reads first: every record that had seen what it replaced has been destroyed.
     pub is_cover_void: bool,
     /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was
     /// stamped under another dot can't be known to be the same write.
     pub has_lost_name: bool,
     /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
     pub saw: Vec<PutId>,
-    /// The token that went with it.
+    /// The context that was sent with it.
     pub sent: Option<ClientContext>,
-    /// For retries.
+    /// The client's request id, under which it may be retried.
     pub request: Option<String>,
     /// Its time to live, in milliseconds.
     pub ttl_ms: Option<u64>,
-    /// Answers that it waits for, at least.
+    /// The least number of acknowledgements that it waits for.
     pub w: u8,
-    /// By which name or number.
+    /// Its write quorum, as the request names it.
     pub size: QuorumSize,
-    /// Replicas only.
+    /// Only replicas count for its quorum, and no fallbacks.
     pub strict: bool,
     /// When its first attempt was sent.
     pub started_us: u64,
@@ -61,19 +60,19 @@ pub(crate) struct PutHistory {
     pub fate: WriteFate,
     /// How often it was sent.
     pub attempts: u32,
-    /// An attempt's outcome is unknown.
+    /// The outcome of some attempt is unknown.
     pub may_be_applied: bool,
-    /// The token it was answered, each time.
+    /// The context in each acknowledgement.
     pub answers: Vec<ClientContext>,
     /// Dots under which it was seen in a store, or which its answers name.
     pub dots: BTreeSet<Dot>,
     /// Timestamps under which its value was seen in a store (lww).
     pub timestamps: BTreeSet<LwwRank>,
-    /// Every copy that was promised is gone by a fault that no store can survive.
+    /// Faults have destroyed every copy of it, so nothing is promised of it any more.
     pub is_void: bool,
     /// It was dead, and a replica has collected it.
     pub is_collected: bool,
-    /// More replicas have forgotten it than a read quorum can bridge.
+    /// So many replicas have lost it that a read quorum may miss it.
     pub is_quorum_void: bool,
     /// Replicas that held it, lost it and knew that they had lost something.
     pub lost_by: BTreeSet<usize>,
@@ -120,13 +119,13 @@ impl PutHistory {
         self.answers.iter().filter_map(clock_of).max()
     }
 
-    /// May be anywhere.
+    /// True unless every attempt was answered as not applied.
     #[must_use]
     pub(crate) fn may_exist(&self) -> bool {
         self.fate != WriteFate::NotApplied || self.may_be_applied
     }
 
-    /// It may have expired by `now_us`, on the fastest sound clock.
+    /// True if it may have expired by `now_us`, on the fastest clock that counts as healthy.
     #[must_use]
     pub(crate) fn may_have_expired(&self, now_us: u64) -> bool {
         const SKEW_MS_MAX: u64 = 30_000;
@@ -135,7 +134,7 @@ impl PutHistory {
     }
 }
 
-/// One clear of the bucket of registers.
+/// One clear (`FLUSHDB`) of the lww bucket.
 #[derive(Debug)]
 pub(crate) struct Flush {
     /// When it was sent.
@@ -143,13 +142,13 @@ pub(crate) struct Flush {
     /// When its client knew how it had ended.
     pub ended_us: u64,
     pub fate: WriteFate,
-    /// Replicas that it asks for what they hold.
+    /// How many replicas it asks for the timestamps that they hold.
     pub r: u8,
-    /// Replicas that hold it.
+    /// How many replicas must store it.
     pub w: u8,
-    /// Replicas only.
+    /// Only replicas count for its quorum, and no fallbacks.
     pub is_strict: bool,
-    /// A replica lost what had cleared a partition.
+    /// Some replica has lost the record that marks a partition as cleared.
     pub is_void: bool,
 }
 

@@ -10,16 +10,15 @@ use crate::history::puts::PutId;
 /// What a read showed its client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shown {
-    /// Values of these puts.
+    /// The puts whose values it showed.
     pub puts: Vec<PutId>,
-    /// When each expires.
+    /// When each of those values expires.
     pub expiries: Vec<Option<Wall>>,
-    /// To be handed back.
+    /// The context for the client's next put.
     pub context: Option<ClientContext>,
 }
 
 impl Shown {
-    /// Reads an outcome.
     #[must_use]
     pub(crate) fn of(found: &Found) -> Self {
         let values = found.siblings.iter();

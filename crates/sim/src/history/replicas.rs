@@ -32,7 +32,7 @@ impl KeyHistory {
 }
 
 impl History {
-    /// A key's replicas are those that reads ask. True if they are other nodes than before.
+    /// Updates a key's replicas, which are the nodes that reads ask. True if they are other nodes than before.
     pub(crate) fn follow(&mut self, id: KeyId, world: &World) -> bool {
         let key = &mut self.keys[id];
         let Some(part) = world.ring.part(world.ring.partitions().place_of(&key.name)) else {
@@ -52,8 +52,8 @@ impl History {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };
-        // A copy was lost after the replica that goes may have been read. That is as if it had been lost after the
-        // change.
+        // A copy that was lost during the change may have been lost after the leaving replica was read. That counts as
+        // a loss after the change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
         key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));
         if has_changed && is_harmed {

@@ -1,5 +1,5 @@
-//! Inference of what a put that reads first has seen, which its client does not know. What its new version replaced
-//! shows when it is stamped; of that, it counts as having seen what a read of some replica could find at that moment.
+//! Infers what a put that reads first has seen, which its client does not know. When its version is stamped, the record
+//! shows what it replaced. Of that, it counts as having seen what a read of some replica could find at that moment.
 
 use std::collections::BTreeSet;
 
@@ -15,12 +15,12 @@ use crate::world::World;
 pub(crate) struct Stamp {
     /// The puts so far that it did not replace: its record shows them, or has not seen them.
     pub others: Vec<PutId>,
-    /// Those that it replaced, and that a read could find at that moment.
+    /// The puts that it replaced, and that a read could find at that moment.
     pub found: Vec<PutId>,
 }
 
 impl History {
-    /// Somebody has stamped this record, for a put that was sent at `since_us`: what its newest version replaced.
+    /// What the newest version of a record has replaced. It was just stamped, for a put that was sent at `since_us`.
     #[must_use]
     pub(crate) fn stamp_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Stamp {
         // What was found may have been lost before the put was stamped.
@@ -31,7 +31,8 @@ impl History {
         let mut stamp = Stamp::default();
         for &id in &self.keys[key].puts {
             let dots = &self.puts[id].dots;
-            // Of a put that several replicas have stamped one version is shown, if the record knows that they are one.
+            // If several replicas have stamped one put and the record knows that by its marks, it shows only one of
+            // those versions.
             let is_shown_marked = dots.iter().any(|dot| is_shown(dot) && is_marked(dot));
             let is_replaced =
                 |dot: &&Dot| covers(&record.seen, **dot) && !is_shown(dot) && !(is_shown_marked && is_marked(dot));
@@ -48,7 +49,7 @@ impl History {
     /// The versions that a read of some replica or fallback can find: it returns what is durable.
     fn findable(&self, key: KeyId, world: &World) -> BTreeSet<Dot> {
         let key = &self.keys[key];
-        // A node that has not heard of a change still reads the replica that goes.
+        // A node that has not heard of a change still reads the leaving replica, so all hosts count.
         let at_replicas = (0..world.hosts.len()).filter_map(|replica| world.vouched_for(replica, &key.name));
         let kept = key.fallbacks.iter().flat_map(|&host| world.kept(host, &key.name));
         let records = at_replicas
@@ -61,9 +62,11 @@ impl History {
             .collect()
     }
 
-    /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first
-    /// had replaced? Only its own record says so, and what merged that: the context that its client goes on with names
-    /// the put alone.
+    /// After a loss, notes what no surviving record remembers: the request behind a dot, and what a put that read first
+    /// had replaced.
+    ///
+    /// Only that put's own record knows the latter, and those that have merged it. The context that its client goes on
+    /// with names the put alone.
     pub(crate) fn update_lost_covers(&mut self, key: KeyId, world: &World) {
         for id in self.keys[key].puts.clone() {
             let put = &self.puts[id];
@@ -75,7 +78,7 @@ impl History {
         }
     }
 
-    /// True if some record knows which request this version answered.
+    /// True if some record still knows the request id of the version with this dot.
     fn is_marked(&self, key: KeyId, dot: Dot, world: &World) -> bool {
         let key = &self.keys[key];
         let marks = |record: &Record| record.marks().as_slice().iter().any(|mark| mark.dot == dot);
@@ -102,7 +105,7 @@ impl History {
         key.replicas.iter().any(at_replica) || key.fallbacks.iter().any(kept)
     }
 
-    /// A put that read first has replaced these.
+    /// Notes the puts that a put which read first has replaced.
     pub(crate) fn found(&mut self, id: PutId, found: &[PutId]) {
         for &seen in found {
             if seen != id && !self.puts[id].saw.contains(&seen) {
@@ -113,14 +116,15 @@ impl History {
         self.file(id);
     }
 
-    /// When the first of the deletes was sent that read first and of which nobody knows what they have stamped.
+    /// When the first delete was sent that read first and whose tombstone is not known.
     #[must_use]
     pub(crate) fn first_unclaimed_us(&self, key: KeyId) -> Option<u64> {
         let mut puts = self.keys[key].puts.iter().map(|&put| &self.puts[put]);
         puts.find(|put| is_unclaimed(put)).map(|put| put.started_us)
     }
 
-    /// True if a tombstone that may be one of a delete that read first replaced what its read could find, this put too.
+    /// True if a delete that read first may have found this put: an unclaimed tombstone has replaced the put, and such
+    /// a delete may have written that tombstone.
     #[must_use]
     pub(crate) fn may_be_found(&self, id: PutId) -> bool {
         let key = self.puts[id].key;

@@ -1,8 +1,9 @@
-//! The language of these runs. A transaction is a few steps on lists and leases. Any other job is Redis's.
+//! The job language of runs about split buckets. A transaction is a few steps on lists and leases. Any other job is
+//! Redis's.
 //!
 //! A list has the number and the revision of each call that has appended to it, so whoever reads it sees its whole
-//! history. Even lists lie in their heads, and odd ones in records under an id that changes now and then. Each append
-//! also replaces the list's *token*, a key in its slot that is named after its length. A flush
+//! history. Lists with even numbers lie in their heads, and the others in records under an id that changes now and
+//! then. Each append also replaces the list's *token*, a key in its slot that is named after its length. A flush
 //! deletes all that, and its job writes the lists again.
 
 use std::rc::Rc;
@@ -12,23 +13,26 @@ use torc_redis::Redis;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Error, Head, Job, JobWriter, Kind, Language, LanguageId, Replies, Result, Tx, Walk, names};
 
-/// This lease may be at either of two keys. Its steps name the first.
+/// The number of the lease that `RENAME` moves between [`MOVING_LEASE_KEYS`]. Its steps name the first key.
 pub(crate) const MOVING_LEASE: u8 = 2;
 pub(crate) const MOVING_LEASE_KEYS: [&str; 2] = ["lease2", "moved"];
 pub(crate) const LEASE_MS_MAX: u64 = 2_000;
-/// Among the tokens, a loose key shows as its number plus this.
+/// In the answer to [`Step::Keys`], a loose key shows as its number plus this.
 pub(crate) const LOOSE_FROM: i64 = 1 << 40;
 /// The number of a job that is no part of the history.
 pub(crate) const NO_CALL: u64 = u32::MAX as u64;
 const LOOSE_PREFIX: &str = "loose";
 
+/// One operation of a transaction. A `u8` is the number of a list or a lease. A loose key is one that is written once,
+/// and has any slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Step {
     /// Answers the list's number, a revision to watch it from, and the calls and revisions in it.
     Read(u8),
     /// Answers as `Read`, with its own entry last.
     Append(u8),
-    /// Appends to a list that it does not name: which of so many depends on the length of this one.
+    /// Reads the first list, and appends to it or to the next, depending on its length. So the job can't declare the
+    /// key that it writes. The second number is the count of lists.
     Chase(u8, u8),
     /// The job does nothing, and answers nothing, if the list has changed after this revision.
     Unchanged(u8, u64),
@@ -46,6 +50,7 @@ pub(crate) enum Step {
     Get(u64),
 }
 
+/// A transaction: the number of its call, and its steps.
 #[derive(Clone, Debug)]
 pub(crate) struct Script {
     pub number: u64,
@@ -73,7 +78,7 @@ pub(crate) fn length_in(head: &Head) -> usize {
 }
 
 impl Step {
-    /// The key that it names, and its two numbers.
+    /// The step's encoding: its kind, the key that it names, and its two numbers.
     fn parts(self) -> (u8, String, u8, u64) {
         match self {
             Self::Read(list) => (0, list_key(list), list, 0),
@@ -202,10 +207,10 @@ impl Language for Lists {
 struct List {
     number: u8,
     head: Option<Head>,
-    /// Calls and revisions.
+    /// The call and the revision of each entry, one after the other.
     entries: Vec<u64>,
     id: Option<u64>,
-    /// Its records and its token are gone.
+    /// The job has flushed the bucket, so the list's records and its token are gone.
     is_flushed: bool,
 }
 
@@ -312,7 +317,7 @@ impl List {
     }
 }
 
-/// A lease has its token in a record under an id.
+/// Runs a step that is not about a list. A lease keeps its token in a record under an id.
 async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
     let [first, second] = MOVING_LEASE_KEYS.map(str::as_bytes);
     if key == first && tx.head(second).await?.is_some() {

@@ -18,7 +18,7 @@ pub struct DeathNews {
     pub suspected_s: f64,
     /// From the death until one node declared it, in seconds.
     pub noticed_s: f64,
-    /// From there until all did, in periods of a second.
+    /// From then until all nodes declared it, in gossip periods of a second.
     pub rounds: f64,
 }
 

@@ -10,7 +10,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 pub enum ChangeRequest {
     /// One node more.
     OneJoins,
-    /// A node is replaced by all others.
+    /// One node is removed, and the others take its replicas.
     OneIsLost,
     /// Twice as many nodes.
     AsManyJoin,
@@ -28,7 +28,7 @@ impl ChangeRequest {
     }
 }
 
-/// Nodes over two data centres of ten racks each, and a bucket of three replicas.
+/// A cluster with nodes in two data centres of ten racks each, and a bucket of three replicas.
 pub struct PlannedCluster {
     cluster: Cluster,
     nodes: u32,

@@ -57,11 +57,12 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
     }
 }
 
-/// Asks one request after the other, each at a moment of its own; gives the steps that they took. Too little time
-/// passes for gossip.
+/// Sends one request after the other, each at a moment of its own, and returns the steps that they took. Too little
+/// time passes for gossip.
 ///
 /// # Panics
-/// If one fails.
+///
+/// If a request fails.
 pub fn one_by_one(cluster: &mut FaultFreeCluster, requests: u64, keys: u64) -> u64 {
     let (start, mut rng) = (cluster.steps, Rng::new(0, 9));
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);

@@ -1,5 +1,5 @@
-//! Bulk scenarios: an import keeps many requests under way. It is to take what the cluster's clients leave, all there
-//! is when it has none, and its floor wherever that builds no queue.
+//! Bulk scenarios: an import keeps many requests in flight. It should take the capacity that the cluster's clients
+//! leave, all of it if there are none, and its minimum rate (the floor) wherever that builds no queue.
 
 use torc_core::base::id::RequestId;
 use torc_core::model::causality::Record;
@@ -16,7 +16,7 @@ const OUTSIDER: usize = 0;
 const VALUE_BYTES: usize = 4_000;
 const RECORDS: usize = 5;
 const UNDER_WAY: usize = 16;
-/// What the floor of 2 MiB a second comes to.
+/// The requests a second that the floor of 2 MiB a second comes to.
 const FLOOR_REQUESTS: usize = 100;
 /// The client pauses so long between two puts, in milliseconds.
 const THINK_MS: u64 = 10;
@@ -37,7 +37,7 @@ struct Stage {
 #[derive(Debug, Default)]
 struct Second {
     imports: usize,
-    /// In ascending order.
+    /// How long each of the client's puts took, in ascending order.
     puts_ms: Vec<u64>,
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
         (FLOOR_REQUESTS / 2..FLOOR_REQUESTS * 3 / 2).contains(&beside),
         "{beside} requests a second beside a client that waits"
     );
-    // The last of those under way would wait for longer.
+    // The last of the requests in flight would wait for longer than this timeout, and must not fail for that.
     stage.timeout_ms = Some(100);
     stage.pass_seconds(1, Some(A));
     stage.timeout_ms = None;
@@ -79,7 +79,7 @@ pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
     assert!(imports > FLOOR_REQUESTS / 4, "{imports} requests a second");
 }
 
-/// A window's worth for each round trip would be far less than the floor.
+/// Syncs are so slow that one window of requests for each round trip would be far less than the floor.
 pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
     let mut stage = Stage::new(seed, OUTSIDER);
     stage.fixture.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
@@ -105,7 +105,8 @@ impl Stage {
         }
     }
 
-    /// The client, if there is one, speaks to this host. Returns the last second. No request may fail.
+    /// Runs the import, and a client at the host `client` if there is one. Returns what happened in the last second. No
+    /// request may fail.
     fn pass_seconds(&mut self, seconds: u64, client: Option<usize>) -> Second {
         let (mut second, mut put, mut put_at_ms) = (Second::default(), None, 0);
         for ms in 0..seconds * 1_000 {

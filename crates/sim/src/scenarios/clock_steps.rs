@@ -27,7 +27,8 @@ struct Writes {
     last: Hlc,
 }
 
-/// Back and forth, by little and by much, at once and a few seconds apart, in clusters of one to five nodes.
+/// The clocks step back and forth, by little and by much, at once and a few seconds apart, in clusters of one to five
+/// nodes.
 pub(crate) fn all_clocks_step(seed: u64) {
     for nodes in [3, 1, 2, 5] {
         for apart_ms in [0, 3_000] {
@@ -41,7 +42,7 @@ pub(crate) fn all_clocks_step(seed: u64) {
     }
 }
 
-/// The node's own mark is no majority: it must follow the clocks of the others.
+/// The restarted node must follow the clocks of the majority, and not the high-water mark on its own disk.
 pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
     let mut writes = Writes::begin(seed, 3);
     writes.step(-HOUR_MS, 0);
@@ -52,7 +53,7 @@ pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
     }
 }
 
-/// A busy node must not outrun one that writes later on the other side of a cut.
+/// A busy node's timestamps must not run ahead of those of a node that writes later, on the other side of a cut.
 pub(crate) fn the_network_parts_after_a_step_back(seed: u64) {
     for by_ms in [-50_000, -HOUR_MS] {
         let mut writes = Writes::begin(seed, 3);

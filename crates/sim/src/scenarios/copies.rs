@@ -43,7 +43,7 @@ pub(crate) fn the_source_alone_has_a_sibling(seed: u64) {
     assert_eq!(fixture.get(A, All, &[]), ["1", "2"]);
 }
 
-/// It copies from a replica that lacks its last dot, which it must not give out again.
+/// The returning node copies from a replica that lacks the node's last dot. It must not give that dot out again.
 pub(crate) fn a_former_replica_returns_and_stamps(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(SOURCE, "1", All, &[]);
@@ -140,7 +140,7 @@ pub(crate) fn the_disk_of_the_target_fills(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v", "w"]);
 }
 
-/// One replica hears of both at once.
+/// One replica hears of the drop and of the new bucket at once.
 pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B]);
     let create = |fixture: &mut Fixture| {
@@ -198,7 +198,7 @@ pub(crate) fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     fixture.pass_ms(2_000);
     fixture.world.add(TARGET);
     fixture.until(|fixture| fixture.world.hosts[TARGET].node.is_some());
-    // So its new transfer takes a while.
+    // A full disk makes the target's new transfer take a while.
     fixture.world.hosts[TARGET].disk.space = DiskSpace::Gone;
     fixture.world.tell_health(TARGET);
     fixture.pass_ms(5_000);

@@ -36,8 +36,8 @@ pub(crate) fn a_late_reader_asks_a_removed_source(seed: u64) {
     read_late(seed, |fixture| fixture.decide(|_| Command::Remove(id(SOURCE))));
 }
 
-/// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are one of the new
-/// replicas.
+/// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are a quorum of the
+/// new replicas.
 fn read_late(seed: u64, after_switch: fn(&mut Fixture)) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.decide(goal(&[A, B, TARGET], &[]));
@@ -96,7 +96,7 @@ pub(crate) fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
     fixture.move_to(&[TARGET]);
     fixture.world.kill(SOURCE, Death::Restore, 0);
     fixture.world.add(SOURCE);
-    // It needs longer for the ring than it would wait for a peer.
+    // The source gets the new ring later than it would wait for a peer.
     fixture.keep_news_from(&[SOURCE]);
     let put = fixture
         .world

@@ -31,7 +31,7 @@ use crate::world::observations::Observation;
 const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
 
 pub(crate) const VOTERS: Range<usize> = 0..5;
-/// Replicas that stay.
+/// `A` and `B` are the replicas that stay in a move, `SOURCE` is the one that leaves, and `TARGET` the one that comes.
 pub(crate) const A: usize = 5;
 pub(crate) const B: usize = 6;
 pub(crate) const SOURCE: usize = 7;
@@ -51,9 +51,9 @@ pub(crate) fn id(host: usize) -> NodeId {
 
 pub(crate) struct Fixture {
     pub world: World,
-    /// Of the key.
+    /// The bucket of the key.
     pub bucket: BucketId,
-    /// Requests count replicas alone.
+    /// Only replicas count for the quorums of requests.
     pub is_strict: bool,
     /// The only host whose memory is judged, if the others have larger bounds.
     pub watched: Option<usize>,
@@ -61,7 +61,7 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// Nine nodes, of which these are the replicas. A first copy comes from the first of them.
+    /// A cluster of nine nodes, of which these are the replicas. A move first copies from the first of them.
     pub(crate) fn new(seed: u64, replicas: &[usize]) -> Self {
         let mut fixture = Self::founded(seed, TARGET + 1, replicas.len() as u8);
         fixture.move_to(replicas);
@@ -74,7 +74,7 @@ impl Fixture {
         fixture
     }
 
-    /// The same with members that have the feature `UPKEEP`.
+    /// As [`Self::new`], with members that have the feature `UPKEEP`.
     pub(crate) fn upgraded(seed: u64, replicas: &[usize]) -> Self {
         let bucket = Bucket {
             n: replicas.len() as u8,
@@ -85,7 +85,7 @@ impl Fixture {
         fixture
     }
 
-    /// So many nodes, and two spare hosts.
+    /// A cluster of `nodes` nodes and two spare hosts, with an available bucket of `n` replicas.
     pub(crate) fn founded(seed: u64, nodes: usize, n: u8) -> Self {
         let bucket = Bucket {
             n,
@@ -94,17 +94,17 @@ impl Fixture {
         Self::with_bucket(seed, nodes, bucket)
     }
 
-    /// The same with any bucket.
+    /// As [`Self::founded`], with any bucket.
     pub(crate) fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
         Self::with_partitions(seed, nodes, only, 1)
     }
 
-    /// The same with several partitions, of which [`Fixture::part`] is the first.
+    /// As [`Self::with_bucket`], with several partitions, of which [`Self::part`] is the first.
     pub(crate) fn with_partitions(seed: u64, nodes: usize, only: Bucket, partitions: u32) -> Self {
         Self::with_setup(seed, nodes, only, |setup| setup.partitions = partitions)
     }
 
-    /// The same with any change of the setup.
+    /// As [`Self::with_bucket`], with any change of the setup.
     pub(crate) fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
         let bucket = only.id;
         let mut setup = Setup {
@@ -126,7 +126,7 @@ impl Fixture {
             watched: None,
             outcomes: BTreeMap::new(),
         };
-        // The group takes its voters from the nodes that run.
+        // The cluster group takes its voters from the nodes that run, so the others start later.
         (VOTERS.end..nodes).for_each(|host| fixture.world.hosts[host].standing = Standing::Gone);
         fixture.pass_ms(4_000);
         (VOTERS.end..nodes).for_each(|host| fixture.world.add(host));
@@ -162,7 +162,7 @@ impl Fixture {
         }
     }
 
-    /// Until these hosts know that a change is in this stage.
+    /// Waits until these hosts know that the move is in this stage.
     #[track_caller]
     pub(crate) fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
         let known = |fixture: &Self, host| Some(fixture.world.cluster_at(host)?.part(PLACE)?.change?.stage);
@@ -186,7 +186,7 @@ impl Fixture {
             .expect("the bucket is there")
     }
 
-    /// Hands the leader the command that is made for the newest epoch; true if it changes something.
+    /// Hands the leader a command, which is made for the newest epoch. True if it changes the cluster.
     #[track_caller]
     pub(crate) fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
         let leader = |fixture: &Self| {
@@ -220,7 +220,7 @@ impl Fixture {
         self.come_to_rest();
     }
 
-    /// The plan that a planner would make.
+    /// Decides the plan that a planner would make.
     pub(crate) fn replan(&mut self) {
         let goals = Plan::new(self.cluster(), &Conditions::default())
             .expect("there is room")
@@ -330,7 +330,7 @@ impl Fixture {
         self.world.request(host, Command::Call(call)).expect("the host runs")
     }
 
-    /// The same, and waits for its reply; `None` if the call fails.
+    /// Sends a Redis command to a consistent bucket, and waits for its reply; `None` if the call fails.
     #[track_caller]
     pub(crate) fn call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> Option<Reply> {
         let request = self.begin_call(host, bucket, words, options);
@@ -347,7 +347,7 @@ impl Fixture {
         assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
     }
 
-    /// The values, in order.
+    /// Reads the key, and returns its values, sorted.
     #[track_caller]
     pub(crate) fn get(&mut self, host: usize, r: QuorumSize, unreached: &[usize]) -> Vec<Bytes> {
         let outcome = self.ask(host, self.to_read(r), unreached);
@@ -360,7 +360,7 @@ impl Fixture {
     }
 }
 
-/// The partition is to have these replicas and fallbacks.
+/// The command that gives the partition these replicas and fallbacks as its goal.
 pub(crate) fn goal(replicas: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
     let [replicas, fallbacks] = [replicas, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
     let goals = vec![(PLACE, Copies { replicas, fallbacks })];

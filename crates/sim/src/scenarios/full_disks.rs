@@ -15,7 +15,7 @@ use crate::scenarios::fixture::Fixture;
 const STRONG: BucketId = BucketId(1);
 
 /// The feed outlasts one full disk at a time, also while another node is down, and memory buckets that are too large.
-/// It goes when all disks are full, and its reader is told.
+/// It is dropped when all disks are full, and its reader is told.
 pub(crate) fn disks_fill_in_turn_and_then_together(seed: u64) {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
     let mark = Mark::of(&call(&mut fixture, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
@@ -50,7 +50,7 @@ pub(crate) fn disks_fill_in_turn_and_then_together(seed: u64) {
     assert!(matches!(commits(&mut fixture, 0), Err(Refusal::TooOld { .. })));
 }
 
-/// Exactly these hosts refuse to add data from now on, and so much time passes.
+/// Makes exactly these hosts refuse to add data, and lets `for_ms` pass.
 fn fill(fixture: &mut Fixture, full: &[usize], for_ms: u64) {
     for host in 0..3 {
         fixture.world.hosts[host].disk.space = if full.contains(&host) {

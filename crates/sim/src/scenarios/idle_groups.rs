@@ -11,7 +11,8 @@ use crate::world::lifecycle::Death;
 
 const TTL_MS: i64 = 1_000_000;
 
-/// A group of `n` that has been quiescent for longer than a heartbeat is good for. Answers its leader and followers.
+/// Builds a group of `n` that has been quiescent for longer than a heartbeat is valid. Returns its leader and its
+/// followers too.
 fn idle(seed: u64, n: u8) -> (Fixture, usize, Vec<usize>) {
     let mut fixture = Fixture::with_split_bucket(seed, n);
     fixture.run_line(0, &format!("SET n 1 PX {TTL_MS}"));
@@ -33,7 +34,7 @@ fn cut_off(fixture: &mut Fixture, hosts: &[usize]) {
     }
 }
 
-/// The ttl is extended by the outage, and by 10 s more at most.
+/// A key's ttl is extended by the outage, and by at most 10 s more.
 pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
     let (mut fixture, ..) = idle(seed, 3);
     fixture.pass_ms(42_000);
@@ -48,7 +49,8 @@ pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
     assert!((40_000..70_000).contains(&counted_ms), "{counted_ms} ms have counted");
 }
 
-/// A follower answers at once, and without a gap while the group resumes. Without its leader it goes on for a while.
+/// A follower answers stale reads at once, and without a gap while the group resumes. Without its leader it goes on for
+/// a while.
 pub(crate) fn the_leader_of_an_idle_group_is_cut_off(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 3);
     let served = |fixture: &Fixture| {
@@ -67,7 +69,7 @@ pub(crate) fn the_leader_of_an_idle_group_is_cut_off(seed: u64) {
     assert_eq!(fixture.reply_within(10, followers[0], "GET n"), Some(Reply::bulk("1")));
 }
 
-/// The other three elect a leader, and write.
+/// The other three followers elect a leader, and write.
 pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 5);
     cut_off(&mut fixture, &[leader, followers[0]]);
@@ -80,7 +82,7 @@ pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
     );
 }
 
-/// Reports wait in its socket, and the news of a later write does not reach it.
+/// The leader's reports wait in the follower's socket, and the news of a later write does not reach it.
 pub(crate) fn a_follower_of_an_idle_group_is_paused(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 3);
     fixture.world.pause(followers[0], 7_000_000);

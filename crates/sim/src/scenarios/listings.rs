@@ -34,7 +34,7 @@ pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
     assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(1));
 }
 
-/// All replicas have a record of that name.
+/// All replicas have a record of the deleted key, so a digest of names alone would not differ.
 pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
     let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", All, &[]);
@@ -55,7 +55,7 @@ pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
     assert_eq!(keys_at(&mut fixture, A, want, All), Some(1));
 }
 
-/// One of the two is the replica that the lister asks first.
+/// Each of two replicas is cut off in turn. One of them is the replica that the lister asks first.
 pub(crate) fn a_replica_hears_nothing(seed: u64) {
     for deaf in [B, SOURCE] {
         let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);

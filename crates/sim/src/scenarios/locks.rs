@@ -9,10 +9,10 @@ use crate::scenarios::fixture::{Fixture, id};
 use crate::scenarios::split_bucket::{NODES, STRONG};
 use crate::world::lifecycle::Death;
 
-/// The slow links of the coordinator leave time to stop it while it has its locks.
+/// The delay on the coordinator's links, which leaves time to stop it while it has its locks.
 const DELAY_MS: u64 = 20;
 
-/// Also answers a host that leads neither group, and the others.
+/// Builds a bucket of two groups. Also returns a host that leads neither group, and the other hosts.
 fn two_groups(seed: u64) -> (Fixture, usize, Vec<usize>) {
     let mut fixture = Fixture::with_split_bucket(seed, 3);
     fixture.run_line(0, "DEL b");
@@ -69,7 +69,7 @@ pub(crate) fn a_lock_holds_up_the_first_waiter(seed: u64) {
     }
 }
 
-/// Its keys are free as soon as their leaders see its connections break.
+/// The coordinator's keys are free as soon as their leaders see its connections break.
 pub(crate) fn a_coordinator_dies_with_its_locks(seed: u64) {
     let (mut fixture, coordinator, hosts) = two_groups(seed);
     lock_b_and_d(&mut fixture, coordinator);

@@ -24,7 +24,7 @@ const MACHINES: usize = 3;
 const NODES_PER_MACHINE: usize = 3;
 const HOSTS: usize = MACHINES * NODES_PER_MACHINE;
 const AVAILABLE: BucketId = BucketId(1);
-/// Each lies in the partition that its name selects.
+/// The consistent buckets. Each lies in the partition that its name selects.
 const CONSISTENT: [BucketId; 4] = [BucketId(2), BucketId(3), BucketId(4), BucketId(5)];
 const KEYS_PER_ROUND: i64 = 16;
 const DOWN_MS: u64 = 30_000;
@@ -34,7 +34,7 @@ pub(crate) fn each_machine_crashes(seed: u64) {
     (0..MACHINES).for_each(|machine| clients.outlive(machine));
 }
 
-/// Its nodes have the lowest ids, which decide between equal candidates for a vote.
+/// That machine's nodes have the lowest ids, which decide between equal candidates for a vote.
 pub(crate) fn the_machine_of_the_founder_crashes(seed: u64) {
     Clients::new(seed).outlive(0);
 }
@@ -67,7 +67,7 @@ pub(crate) fn the_nodes_name_other_machines(seed: u64) {
 
 struct Clients {
     fixture: Fixture,
-    /// Each has written new keys, and raised every counter by one.
+    /// The rounds of work so far. Each has written new keys, and raised every counter by one.
     rounds: i64,
 }
 
@@ -97,7 +97,8 @@ impl Clients {
         Self { fixture, rounds: 0 }
     }
 
-    /// A machine loses its power. The others have all that was acknowledged, take writes, and decide.
+    /// A machine loses its power. The others must have all that was acknowledged, take writes, and commit changes of
+    /// the cluster.
     fn outlive(&mut self, machine: usize) {
         let cluster = self.fixture.cluster();
         let machine_of = |host: usize| cluster.member(id(host)).expect("a founder").machine();
@@ -121,7 +122,7 @@ impl Clients {
         self.fixture.pass_ms(DOWN_MS);
     }
 
-    /// One round at a host. Only replicas count for its quorums.
+    /// Does one round of work at a host. Only replicas count for its quorums.
     fn work(&mut self, host: usize) {
         self.rounds += 1;
         for key in 0..self.rounds * KEYS_PER_ROUND {

@@ -10,7 +10,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::scenarios::fixture::{A, B, Fixture, SOURCE, TARGET, VOTERS, goal, id};
 
-/// It was paused, so its connections are open, and its partition has not changed yet.
+/// The removed node was paused, so its connections are open, and its partition has not changed yet.
 pub(crate) fn a_removed_node_returns(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.keep_news_from(&[SOURCE]);
@@ -104,7 +104,7 @@ pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v"]);
 }
 
-/// Each asks another member at the same moment, and asks again.
+/// The two nodes ask different members at the same moment, and then ask again.
 pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
     let mut fixture = Fixture::founded(seed, 3, 3);
     let ask = |fixture: &Fixture, host: usize| {

@@ -151,7 +151,7 @@ fn assert_near_floor(keys: usize, ms: u64) {
     );
 }
 
-/// One write. At the `jammed` hosts, the driver reports that inputs wait long.
+/// Sends one write of the client. At the `jammed` hosts, the driver reports that inputs wait long.
 fn serve_client(fixture: &mut Fixture, host: usize, jammed: &[usize]) {
     for host in jammed {
         let node = fixture.world.hosts[*host].node.as_mut().expect("the host runs");

@@ -1,5 +1,5 @@
-//! Pacing scenarios: partitions move to a node that serves a client. The move is to take what that client leaves, no
-//! more and no less, and to go on when it leaves nothing.
+//! Pacing scenarios: partitions move to a node that serves a client. The move should take the capacity that the client
+//! leaves, no more and no less, and go on at its minimum rate (the floor) when the client leaves none.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
@@ -102,7 +102,7 @@ pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
     fixture.come_to_rest();
 }
 
-/// A stall that the work has not caused costs it about a second.
+/// A stall that the move has not caused delays the move by only about a second.
 pub(crate) fn a_node_stalls_once(seed: u64) {
     let mut fixture = ready_to_move(seed);
     let mut budget_after = |ms, jammed| {

@@ -1,5 +1,5 @@
-//! Scenarios of what the Redis port needs from the core besides commands: the databases' own buckets, presence, and the
-//! primary.
+//! Scenarios of what the Redis port needs from the core besides commands: the databases' own buckets, the registry of
+//! subscriptions, and the primary.
 
 use bytes::Bytes;
 use torc_core::base::features;
@@ -55,7 +55,7 @@ pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
     assert_eq!(fixture.cluster().buckets().count(), 1);
 }
 
-/// Tables of several pages change while messages are lost, repeated and late, and while a host restarts.
+/// Registries of several pages change while messages are lost, repeated and late, and while a host restarts.
 pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
     let mut fixture = serving(seed);
     let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
@@ -104,7 +104,7 @@ pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
     assert_followed(&fixture, &tables);
 }
 
-/// The leader is named by all. It dies, returns, and its successor withdraws.
+/// All hosts name the leader as the primary. It dies and returns, and then its successor withdraws.
 pub(crate) fn the_primary_dies(seed: u64) {
     let mut fixture = serving(seed);
     let first = fixture.world.request(0, to_count(STRONG)).expect("the host runs");

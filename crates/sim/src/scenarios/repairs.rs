@@ -15,7 +15,7 @@ const MISSED: usize = 1_000;
 /// Three replicas, of which the last has crashed, missed writes, and started again. It builds no Merkle tree.
 fn with_one_behind(seed: u64) -> Fixture {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::available(BucketId(1), BUCKET, Conflict::Lww));
-    // It may read one page before its work is paused.
+    // The restarted node may read one page before its work is paused.
     for key in MISSED..3 * MISSED {
         fixture.world.request(0, fixture.to_put(key, 100, All));
     }
@@ -30,7 +30,8 @@ fn with_one_behind(seed: u64) -> Fixture {
     fixture
 }
 
-/// What it missed does not wait for its trees, which take hours at a billion keys.
+/// The writes that the replica has missed are repaired before its Merkle trees are built, which takes hours at a
+/// billion keys.
 pub(crate) fn a_replica_returns_without_trees(seed: u64) {
     let mut fixture = with_one_behind(seed);
     fixture.world.pause_work(0, Work::AntiEntropy, false);
@@ -38,7 +39,8 @@ pub(crate) fn a_replica_returns_without_trees(seed: u64) {
     assert!((0..MISSED).all(|key| fixture.has(2, key)), "it still lacks records");
 }
 
-/// The trees that they share with another bucket are exact again without a scan, which takes hours at a billion keys.
+/// The Merkle trees that dropped buckets have shared with another are exact again without a scan, which takes hours at
+/// a billion keys.
 pub(crate) fn buckets_are_dropped_beside_writes(seed: u64) {
     const KEYS: usize = 600;
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::available(BucketId(1), BUCKET, Conflict::Lww));

@@ -1,4 +1,5 @@
-//! The scrub's period, shortened to a minute: a pass ends within it whatever the disk holds, under any load.
+//! Scenarios about the scrub's period, which is shortened to a minute. A pass must end within it, whatever the disk
+//! holds and under any load.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ pub(crate) fn clients_leave_no_time(seed: u64) {
     assert_passes_end_in_time(seed, u64::MAX);
 }
 
-/// No run of the node is as long as a pass.
+/// The node never stays up for as long as a pass takes.
 pub(crate) fn a_node_restarts_in_every_pass(seed: u64) {
     assert_passes_end_in_time(seed, 25_000 + seed % 20 * 1_000);
 }

@@ -22,10 +22,10 @@ use crate::world::disk::SyncMode;
 const BACKLOG_BYTES: usize = 128 << 10;
 /// The last value of a flood has so many bytes.
 const VALUE_BYTES_MAX: usize = 10_000;
-/// No record of these scenarios has more.
+/// The size of the largest record in these scenarios.
 const RECORD_BYTES_MAX: usize = 64 << 10;
-/// Writes of other replicas, half as much of its own, and one record more of each. The core counts them twice, beside
-/// what is being loaded or forwarded, and beside its hints.
+/// The disk may hold a backlog of other replicas' writes, half as much of the node's own, and one record more of each.
+/// The core counts those twice, beside what is being loaded or forwarded, and beside its hints.
 const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
     of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
@@ -43,7 +43,7 @@ const FOLLOWER_BOUNDS: Bounds = Bounds {
 const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
 
-/// It falls behind, no client notices, and anti-entropy makes it complete.
+/// The slow replica falls behind, no client notices, and anti-entropy makes it complete.
 pub(crate) fn one_replica_of_three_is_slow(seed: u64) {
     let mut fixture = small_set(seed, 3, 3, Conflict::Lww);
     // As with syncs just under the limit, the store does not say that it is slow. The node has to find that out.
@@ -127,7 +127,7 @@ pub(crate) fn a_follower_is_slow(seed: u64) {
     flood_beside_a_slow_follower(seed, Budget::default(), 1);
 }
 
-/// Its leader keeps little, so the follower's log restarts many times during one sync.
+/// The leader keeps a short log, so the follower's log restarts many times during one sync.
 pub(crate) fn a_slow_follower_loses_the_log_again_and_again(seed: u64) {
     let log = BACKLOG_BYTES as u64;
     flood_beside_a_slow_follower(

@@ -18,7 +18,7 @@ use crate::world::bandwidth::Bandwidth;
 
 const STRONG: BucketId = BucketId(1);
 const HOSTS: usize = 3;
-/// A value takes ten seconds.
+/// At this bandwidth a value takes ten seconds.
 const BYTES_PER_MS: u64 = 100;
 const VALUE_BYTES: usize = 1_000_000;
 
@@ -66,7 +66,7 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
     await_calmly(&mut fixture, read);
     fixture.pass_ms(3_000);
     let sent_bytes = fixture.world.network.bandwidth.map_or(0, |links| links.sent_bytes);
-    // The call, the entry for each follower, and the reply.
+    // The values cross a link four times: in the call, in the entry for each of two followers, and in the reply.
     assert_eq!(sent_bytes / (2 * VALUE_BYTES as u64), 4);
 }
 
@@ -145,7 +145,7 @@ fn leader(fixture: &Fixture) -> usize {
     fixture.world.index_of(leader)
 }
 
-/// The options of a call that may take as long as any.
+/// The options of a call with the longest timeout.
 fn patient() -> Options {
     Options {
         timeout_ms: Some(TIMEOUT_MS_MAX),

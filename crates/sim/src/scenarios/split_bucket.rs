@@ -50,7 +50,7 @@ impl Fixture {
         leaders
     }
 
-    /// A command that begins with `BL` blocks for ever, and `GET` may be stale.
+    /// Sends a Redis command. One that begins with `BL` blocks for ever, and `GET` may be stale.
     pub(super) fn send_line(&mut self, host: usize, line: &str) -> RequestId {
         let call = Call {
             bucket: STRONG,

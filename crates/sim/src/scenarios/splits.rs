@@ -10,7 +10,7 @@ use torc_txn::slots::SLOTS;
 use crate::scenarios::fixture::Fixture;
 
 const STRONG: BucketId = BucketId(1);
-/// Its slot is in the upper half.
+/// A key whose slot is in the upper half, which a split gives to the child.
 const KEY: &[u8] = b"foo";
 
 /// The planner gave up on a replica of the child, but its command arrives only once the child has taken over.

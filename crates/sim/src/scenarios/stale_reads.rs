@@ -13,7 +13,8 @@ use crate::world::lifecycle::Death;
 
 const STRONG: BucketId = BucketId(1);
 
-/// The others go on writing. The follower shows the old value for a while, then nothing, and in the end the new one.
+/// The other members go on writing. The follower shows the old value for a while, then nothing, and in the end the new
+/// one.
 pub(crate) fn a_follower_is_cut_off(seed: u64) {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
     let options = Options {

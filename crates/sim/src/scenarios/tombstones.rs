@@ -20,10 +20,10 @@ use crate::world::disk::SyncMode;
 
 /// Just less than the grace period, in seconds.
 const TOO_SOON_S: u64 = 180;
-/// The wait is over this much later.
+/// The grace period is certainly over this many seconds after [`TOO_SOON_S`].
 const THEN_S: u64 = 70;
 
-/// Its timestamp is old when the second replica gets it.
+/// The tombstone's timestamp is already old when the second replica gets it.
 pub(crate) fn a_tombstone_reaches_a_replica_late(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.world.network.cut(A, B));
@@ -63,7 +63,7 @@ pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
-/// What the target has copied may hold the value, and it is asked nothing.
+/// The target's partial copy may hold the deleted value, and tombstone GC does not ask the target.
 pub(crate) fn a_copy_stands_still(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.put(A, "v", All, &[]);

@@ -51,14 +51,14 @@ pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
     assert_eq!(run(&mut fixture, &reads), [&counts[..], &[Reply::Nil]].concat());
 }
 
-/// As its leader sees it, once that knows its size.
+/// The key's group as its leader sees it, once that knows the group's size.
 fn group_of_key(fixture: &Fixture) -> Option<GroupView> {
     let nodes = fixture.world.hosts.iter().filter_map(|host| host.node.as_ref());
     let mut views = nodes.flat_map(|node| node.groups());
     views.find(|view| view.bytes.is_some() && view.slots.is_some_and(|slots| slots.end == SLOTS))
 }
 
-/// The replies of a transaction.
+/// Runs commands as one transaction, and returns their replies.
 fn run(fixture: &mut Fixture, commands: &[&str]) -> Vec<Reply> {
     let mut job = JobBuilder::transaction(&[]);
     for command in commands {

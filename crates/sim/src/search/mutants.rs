@@ -61,7 +61,8 @@ impl Bug {
         }
     }
 
-    /// Runs a seed with the bug, or without it.
+    /// Runs a seed with the bug, or without it. `seed` counts from the first seed of the kind of run that hunts this
+    /// bug.
     fn run(self, is_planted: bool, seed: u64) -> Option<Violation> {
         let (in_core, in_commands, in_tables) = match self {
             _ if !is_planted => (None, None, None),
@@ -73,7 +74,7 @@ impl Bug {
         commands::ACTIVE.set(in_commands);
         tables::ACTIVE.set(in_tables);
         match self {
-            // Both must find the bug, and both must be clean without it.
+            // The run and the scenario must both find the bug, and both must be clean without it.
             Self::Available(mutant @ Mutant::StaleForEver) => {
                 let of_run = run(RunKind::Flushes.seed(seed), 0).violation;
                 match judge(mutant, seed) {
@@ -81,7 +82,7 @@ impl Bug {
                     of_scenario => of_run.or(of_scenario.filter(|_| !is_planted)),
                 }
             }
-            // A run finds them where records wait in lists, and a scenario where replicas prove their age.
+            // A run finds these bugs where dead records wait in lists, and a scenario where replicas prove their age.
             Self::Available(
                 mutant @ (Mutant::GcEarly
                 | Mutant::GcWithHint
@@ -93,14 +94,14 @@ impl Bug {
                 Some(of_run) if !is_planted => Some(of_run),
                 _ => judge(mutant, seed),
             },
-            // Only their scenarios write more than a disk takes.
+            // The two consistent bugs need more writes than a disk takes, which only their scenarios send.
             Self::Available(mutant)
             | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
                 judge(mutant, seed)
             }
             Self::Consistent(Mutant::PartsUnawaited | Mutant::OrderIgnored)
             | Self::Command(commands::Mutant::BarrierPassed) => run(RunKind::Pipelines.seed(seed), 0).violation,
-            // Only in those runs do the members have these features.
+            // Only runs about split buckets have members with the features that these bugs need.
             Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
                 run(RunKind::Split.seed(seed), 0).violation
             }
@@ -120,7 +121,7 @@ impl Bug {
             }
             Self::Consistent(mutant) => {
                 let of_run = run(RunKind::Consistent.seed(seed), 0).violation;
-                // Both must find the bug, and both must be clean without it.
+                // The run and the scenario must both find the bug, and both must be clean without it.
                 match scenarios::catching(mutant) {
                     Some(scenario) if is_planted => of_run.and_then(|_| scenarios::play(scenario, seed).err()),
                     Some(scenario) => of_run.or_else(|| scenarios::play(scenario, seed).err()),
@@ -146,10 +147,11 @@ impl Bug {
     }
 }
 
-/// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one
-/// run.
+/// The file with the seed that caught each bug last, as lines of `NAME SEED`. That seed is tried first; if it no longer
+/// catches the bug, that costs one run.
 fn seeds_file() -> PathBuf {
-    // Cargo sets it when it runs a program too. That is the right one if the build was made in another checkout.
+    // Cargo also sets this variable when it runs a program. That value is the right one if the build was made in
+    // another checkout.
     let dir = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     PathBuf::from(dir).join("mutant_seeds.txt")
 }
@@ -208,7 +210,7 @@ pub fn remember(hunts: &[Hunt]) -> std::io::Result<()> {
     std::fs::write(seeds_file(), lines.collect::<String>())
 }
 
-/// A seed counts only if nothing is broken without the bug.
+/// Finds the first seed that catches a bug. A seed counts only if nothing is broken without the bug.
 fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'static str)> {
     for seed in seeds {
         if let Some(found) = mutant.run(true, seed)
@@ -220,9 +222,7 @@ fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'sta
     None
 }
 
-/// A bug of gossip that ends with the faults is looked for in gossip alone: in the whole world a wrong belief costs
-/// time and breaks no promise. In the whole world clients also send back only what they were given. Where faults end
-/// updates as `unknown`, little can be said of what two primary replicas make of them.
+/// Hunts a bug with its scenario, if it has one, and otherwise with a run.
 fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     if let Some(scenario) = scenarios::catching(mutant) {
         return scenarios::play(scenario, seed).err();
@@ -230,6 +230,11 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     judge_by_run(mutant, seed)
 }
 
+/// Hunts a bug with the kind of run that is most likely to show it.
+///
+/// Bugs of gossip need the gossip simulation: in the whole world a wrong belief only costs time. Bugs that trust
+/// clients need the fuzzer, since other clients send back only what they were given. Bugs about two primary replicas
+/// need runs without faults, since faults end updates as `unknown`, and little can be said of those.
 fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => rules::check(seed).err(),

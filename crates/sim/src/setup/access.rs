@@ -11,6 +11,7 @@ const STREAM: u64 = 90;
 /// Names that are prefixes of one another, so that a grant which matches too much shows.
 pub(crate) const BUCKETS: [&str; 4] = ["carts", "carts-old", "shop", "shop-eu"];
 
+/// The part of a setup that only runs about access control have.
 #[derive(Clone, Copy, Debug)]
 pub struct AccessPlan {
     /// The longest time between two actions of the operator, in microseconds.

@@ -1,4 +1,4 @@
-//! The random parameters that a seed draws for the simulation of a consistent bucket.
+//! The setup of a run with a consistent bucket.
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::GROUP_BYTES_MAX;
@@ -22,11 +22,11 @@ const SPLIT_STREAM: u64 = 4_044;
 const FLUSH_STREAM: u64 = 4_061;
 pub(crate) const HOUR_US: u64 = 3_600_000_000;
 
-/// What only these runs have.
+/// The part of a setup that only runs with a consistent bucket have.
 #[derive(Clone, Debug)]
 pub struct GroupPlan {
-    /// If a member keeps few entries for lagging ones, they need snapshot transfers. If little may wait for its disk,
-    /// it rejects entries.
+    /// The limits of a member's memory. With a short log, lagging members need snapshot transfers. With a small
+    /// backlog, a member rejects entries that its disk can't take yet.
     pub budget: Budget,
     /// A disk ends a page after this many records, so that a snapshot transfer takes many pages.
     pub page_records_max: u32,
@@ -34,28 +34,28 @@ pub struct GroupPlan {
     pub turn_us_max: u64,
     /// Disks are lost or damaged. The group keeps three voters or more.
     pub has_losses: bool,
-    /// Clients begin then, in microseconds. Their first call founds the group.
+    /// When clients begin, in microseconds. Their first call founds the group.
     pub first_call_us: u64,
     /// Calls that only read, in percent.
     pub reads: u64,
-    /// Of those, the ones that ask to be stale.
+    /// The reads that ask to be stale, in percent.
     pub stale_reads: u64,
     /// A split bucket's groups are split at a sixteenth of this.
     pub group_bytes_max: u64,
-    /// Of a thousand entries, so many are followed by a cut between their leader and its group.
+    /// How many entries of a thousand are followed by a cut between their leader and its group.
     pub group_cuts: u64,
-    /// Of a thousand entries in groups that are being split, so many are followed by a fault.
+    /// How many entries of a thousand are followed by a fault, in groups that are being split.
     pub split_strikes: u64,
     /// The bucket is founded so many microseconds before clients and faults begin.
     pub idle_us: u64,
-    /// Of the calls about loose keys, so many in a hundred are flushes.
+    /// The calls about loose keys that are flushes, in percent. `consistent::split::flushes` says what loose keys are.
     pub flushes: u64,
     /// One host after another is away for long.
     pub has_absences: bool,
 }
 
 impl Setup {
-    /// Makes it a run with one bucket, which is consistent.
+    /// Turns the setup into that of a run with one bucket, which is consistent.
     pub(crate) fn make_consistent(&mut self) {
         let rng = &mut Rng::new(self.seed, STREAM);
         let is_calm = rng.percent(5);
@@ -129,7 +129,7 @@ impl Setup {
         self.load.think_us_max = rng.pick(&[100_000, 500_000, 2_000_000]);
         plan.group_cuts = rng.pick(&[0, 0, 10, 40]) * u64::from(!self.faults.is_empty());
         if self.kind.has_tables() {
-            // The pool begins whole.
+            // The tables' bucket begins with one group.
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
         }
         if self.faults.is_empty() {
@@ -143,9 +143,11 @@ impl Setup {
         }
     }
 
-    /// Without faults every call must be served in time, and transactions that share a key take turns. Each holds its
-    /// locks for several round trips, for more with short pages, and with a small backlog for a snapshot transfer. So a
-    /// run has either all that and few clients, or many clients and short turns.
+    /// Limits the load of a run without faults, in which every call must be served in time.
+    ///
+    /// Transactions that share a key take turns. Each holds its locks for several round trips, for more if pages are
+    /// short, and for a whole snapshot transfer if the backlog is small. So a run has either those delays and few
+    /// clients, or many clients and no such delays.
     fn limit_load_to_capacity(&mut self) {
         let has_few_clients = self.seed % 4 < 2;
         let plan = self.group.as_mut().expect("it was just drawn");
@@ -157,7 +159,8 @@ impl Setup {
         }
     }
 
-    /// With absences, some partitions do without the absent node, so that a split can be given to them.
+    /// Sets up a run about flushes. If hosts are absent in it, some partitions must have no replica on the absent node,
+    /// so that the child of a split can be reassigned to them.
     fn prepare_flushes(&mut self, rng: &mut Rng) {
         let plan = self.group.as_mut().expect("it was just drawn");
         (plan.flushes, plan.stale_reads) = (rng.pick(&[0, 3, 3, 12]), rng.pick(&[0, 40, 80]));
@@ -168,7 +171,8 @@ impl Setup {
         }
     }
 
-    /// Each group has three voters until two nodes are lost, and so one survivor at least. Some survivors lag.
+    /// Sets up a run with a rescue. Each group has three voters until two nodes are lost, and so at least one survivor.
+    /// Some survivors lag.
     fn prepare_rescue(&mut self, rng: &mut Rng) {
         let (plan, ring) = self
             .group
@@ -181,8 +185,8 @@ impl Setup {
         self.faults = draw_faults(false, rng);
     }
 
-    /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped
-    /// ones.
+    /// Makes the loss of disks nearly the only fault, so that the group recovers soon and can bear the next loss. A
+    /// restored disk then often remembers a node that has been wiped since.
     fn lose_disk_after_disk(&mut self, rng: &mut Rng) {
         self.faults = vec![
             FaultKind::Wipe,

@@ -1,5 +1,5 @@
-//! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted.
-//! Other runs hardly ever get there.
+//! Setups of the kinds of run in which a write takes effect long after it was sent or accepted. Other runs hardly ever
+//! get there.
 
 use torc_core::base::limits::RUNNING_MAX_DEFAULT;
 use torc_core::model::bucket::{Durability, StorageClass};
@@ -15,7 +15,7 @@ use crate::setup::{FaultKind, GcPlan, Setup};
 const BACKLOG_STREAM: u64 = 61;
 
 impl Setup {
-    /// Makes the run one of these, if its seed says so.
+    /// Adapts the setup, if its kind is about delayed writes.
     pub(crate) fn delay_writes(&mut self) {
         match self.kind {
             RunKind::QueuedWrites => self.queue_writes(),
@@ -25,10 +25,11 @@ impl Setup {
         }
     }
 
-    /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
+    /// Gives nodes a backlog of very few writes, and slow disks: they refuse the writes of other nodes, and make their
+    /// own wait. All other faults stay, so that every checker sees such writes.
     fn fill_backlogs(&mut self) {
-        // Such a run is judged by what holds without any fault: no fallback counts, and one replica runs all updates of
-        // a key.
+        // A run in which only the ring changes must behave as without faults: no fallback counts, and one replica runs
+        // all updates of a key.
         if self.is_about_the_ring() {
             return;
         }
@@ -36,7 +37,8 @@ impl Setup {
         self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
     }
 
-    /// No scan finds a write that is still queued. A source must not acknowledge it after the target's last comparison.
+    /// Makes writes wait in the stores' queues, where no scan finds them. The source of a move must not acknowledge
+    /// such a write after the target's last comparison.
     fn queue_writes(&mut self) {
         self.leave_out_faults(4, 2, QuorumSize::All);
         self.disk.queue_us_max = 200_000;
@@ -53,7 +55,8 @@ impl Setup {
         });
     }
 
-    /// A node agrees to no tombstone GC in its first 185 seconds, so clients must work for longer than that.
+    /// Makes writes arrive after their keys were deleted and collected. A node agrees to no tombstone GC in its first
+    /// 185 seconds, so clients must work for longer than that.
     fn overtake_writes(&mut self) {
         self.leave_out_faults(3, 3, QuorumSize::Quorum);
         self.network.duplicates = 500;
@@ -72,7 +75,8 @@ impl Setup {
         });
     }
 
-    /// A fault would excuse a loss. With few keys, the next write would cover it up.
+    /// Removes all faults, since a fault would excuse a lost write. Uses many keys, since with few the next write would
+    /// hide the loss.
     fn leave_out_faults(&mut self, nodes: usize, n: u8, w: QuorumSize) {
         (self.nodes, self.restored, self.victim) = (nodes, 0, None);
         self.faults.clear();

@@ -1,5 +1,7 @@
 //! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and
 //! clocks behave, which faults strike, and what the clients do.
+//!
+//! Saved seeds depend on the order and the number of draws from each random stream. A new choice takes a new stream.
 
 pub(crate) mod access;
 pub(crate) mod consistent;
@@ -22,8 +24,7 @@ use crate::setup::ring_changes::RingPlan;
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
 
-/// A separate random stream, so that it shifts no other draws; this number leaves the runs of the regression seeds
-/// unchanged.
+/// The random stream for clears. This number was chosen because it leaves the runs of the regression seeds unchanged.
 const CLEARS_STREAM: u64 = 272;
 
 const FAILING_READS_STREAM: u64 = 15;
@@ -31,7 +32,7 @@ const READS_FIRST_STREAM: u64 = 72;
 const DATA_CENTRES_STREAM: u64 = 18;
 const ABANDONED_KEYS_STREAM: u64 = 49;
 const REST_STREAM: u64 = 22;
-/// In some runs most records are too long to be sent unasked.
+/// The random stream for `short_answer_bytes`: in some runs most records are too long to be sent without a budget.
 const BUDGET_STREAM: u64 = 1_616;
 
 /// The kinds of faults that a seed may use.
@@ -76,15 +77,15 @@ pub enum FaultKind {
 /// How messages travel.
 #[derive(Clone, Debug)]
 pub struct NetworkPlan {
-    /// Lost, per mille.
+    /// How many messages of a thousand are lost.
     pub loss: u64,
-    /// Delivered twice or more, per mille.
+    /// How many messages of a thousand are delivered twice or more.
     pub duplicates: u64,
     /// Shortest and usual longest delay, in microseconds.
     pub delay_us: (u64, u64),
-    /// Delayed far beyond that, per mille.
+    /// How many messages of a thousand take far longer than `delay_us`.
     pub tail: u64,
-    /// The longest such delay, in microseconds.
+    /// The longest delay of those late messages, in microseconds.
     pub tail_us_max: u64,
     /// Messages are encoded and decoded on the way.
     pub is_encoded: bool,
@@ -106,13 +107,13 @@ pub struct DiskPlan {
 /// What the clients do.
 #[derive(Clone, Debug)]
 pub struct LoadPlan {
-    /// How many there are.
+    /// The number of clients.
     pub clients: usize,
-    /// Keys of each bucket.
+    /// The number of keys that clients use in each bucket.
     pub keys: usize,
     /// Longest pause between two operations, in microseconds.
     pub think_us_max: u64,
-    /// Clients begin at multiples of this many microseconds: often at one instant.
+    /// Clients send their requests at multiples of this many microseconds, so that several often do at one instant.
     pub tick_us: u64,
     /// Puts with a request id, in percent.
     pub request_ids: u64,
@@ -122,7 +123,7 @@ pub struct LoadPlan {
     pub own_quorums: u64,
     /// Puts with a time to live, in percent.
     pub ttl: u64,
-    /// What Redis clients do that clears their bucket, in percent.
+    /// Commands of Redis clients that clear their bucket, in percent.
     pub clears: u64,
     /// Puts and deletes of keys with siblings that read first what they replace (Redis SET and DEL), in percent.
     pub reads_first: u64,
@@ -135,31 +136,31 @@ pub struct GcPlan {
     pub every_us: u64,
     /// How long clients rest while faults go on, in microseconds.
     pub faulty_us: u64,
-    /// A host that goes away while clients are busy, for minutes.
+    /// A host that stops while clients are busy, and stays down for minutes.
     pub away: Option<usize>,
     /// Operators pause hinted handoff.
     pub hints_are_paused: bool,
-    /// Every other key is not deleted in the end: there is something to fold.
+    /// Every second key is not deleted at the end, so that tombstone GC has live records whose contexts it can fold.
     pub keys_live_on: bool,
 }
 
+/// Everything that a seed decides before its run begins.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// What it was drawn from.
     pub seed: u64,
     /// What the run is about, which follows from the seed's range.
     pub kind: RunKind,
-    /// 1 to 7.
+    /// The number of founding members, from 1 to 7.
     pub nodes: usize,
     /// Data centres, to which nodes are assigned in turn; often 1.
     pub dcs: usize,
-    /// Hosts that are neighbours share a machine, so many each; mostly 1.
+    /// How many consecutive hosts share a machine; mostly 1.
     pub nodes_per_machine: usize,
     /// The members have the feature `UPKEEP`, whatever else the run is about.
     pub has_upkeep: bool,
-    /// Of the ring.
+    /// The number of the ring's partitions.
     pub partitions: u32,
-    /// Buckets with siblings first.
+    /// In runs with available buckets, the first keeps siblings, and in the second the last write wins.
     pub buckets: Vec<Bucket>,
     pub network: NetworkPlan,
     pub disk: DiskPlan,
@@ -168,23 +169,25 @@ pub struct Setup {
     /// Fastest drift of a clock, in parts per million.
     pub drift_ppm_max: u64,
     pub load: LoadPlan,
-    /// Some clients repeat what they put at other nodes, delete it and leave the key alone for ever.
+    /// The run has the clients of `workloads::abandoned_keys`, which put a value, delete it and never touch the key
+    /// again.
     pub has_abandoned_keys: bool,
     /// Requests that a node runs at a time; fewer than there are clients in some runs.
     pub running_max: usize,
     /// Bytes of other nodes' writes that may wait for a disk.
     pub backlog_bytes_max: usize,
-    /// What a replica may answer to a read that has reserved no memory budget.
+    /// The longest answer that a replica may give to a read that has reserved no memory budget, in bytes.
     pub short_answer_bytes: usize,
-    /// What may happen.
+    /// The faults that may strike. One that is listed twice is twice as likely.
     pub faults: Vec<FaultKind>,
     /// The host whose disk may be replaced by an older copy.
     pub restored: usize,
-    /// All faults strike this host, and those who are down come back soon: restarts in quick succession.
+    /// If set, all faults strike this host, and it is down only briefly: it restarts in quick succession.
     pub victim: Option<usize>,
     /// Shortest and longest time between two faults, in microseconds.
     pub fault_gap_us: (u64, u64),
-    /// How long clients and faults go on, in microseconds.
+    /// The length of the hostile phase, which begins at time 0 and in which clients work and faults strike, in
+    /// microseconds.
     pub hostile_us: u64,
     /// How long nothing is touched before the final checks, in microseconds: in some runs long enough for tombstone GC
     /// to run by itself.
@@ -199,7 +202,7 @@ pub struct Setup {
     pub access: Option<AccessPlan>,
     /// Anti-entropy is paused while clients work.
     pub pauses_anti_entropy: bool,
-    /// What contexts may hold: in some runs so little that they are pruned and folded.
+    /// The limits of causal contexts. In some runs they are so low that contexts are pruned and folded.
     pub contexts: ContextLimits,
 }
 
@@ -221,7 +224,7 @@ impl Setup {
         }
         let has_abandoned_keys = nodes > 1 && !faults.is_empty() && Rng::new(seed, ABANDONED_KEYS_STREAM).percent(30);
         if has_abandoned_keys {
-            // What they are about: a replica that stamps and that nobody hears.
+            // These clients are meant to meet a replica that stamps a put and whose messages are then lost.
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
         let mut contexts = Rng::new(seed, 11);
@@ -270,7 +273,7 @@ impl Setup {
                 keys: rng.between(1, 5) as usize,
                 think_us_max: rng.pick(&[20_000, 200_000, 1_000_000]),
                 tick_us: rng.pick(&[1, 1_000, 20_000, 50_000]),
-                // What a request may be repeated for is kept for ten minutes.
+                // Request ids are remembered for only ten minutes, and runs with tombstone GC last longer.
                 request_ids: rng.pick(&[0, 20, 60]) * u64::from(tombstone_gc.is_none()),
                 strict: rng.pick(&[0, 40, 100]),
                 own_quorums: rng.pick(&[0, 0, 30]),
@@ -323,8 +326,8 @@ impl Setup {
         setup
     }
 
-    /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had
-    /// said: a clear must learn from the records themselves what was stamped before.
+    /// Clocks differ by as much as still counts as healthy, and restarts make all nodes forget the others' clocks again
+    /// and again. So a clear must learn from the records themselves which timestamps came before it.
     fn forget_clocks(&mut self) {
         self.skew_ms_max = 8_000;
         self.faults = vec![

@@ -13,7 +13,7 @@ use crate::setup::{FaultKind, Setup, draw_network};
 /// A separate random stream, so that it shifts no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
-/// Named quorums overlap at every number of replicas if they overlap at this one.
+/// The n by which checkers reckon where n changes. Named quorums that overlap at this n overlap at every other.
 const ANY_COPIES: u8 = 5;
 
 /// What an operator may do.
@@ -39,22 +39,23 @@ pub enum Action {
     GiveUp,
 }
 
+/// How the operator changes the ring in a run.
 #[derive(Clone, Debug)]
 pub struct RingPlan {
     /// Shortest and longest time between two actions, in microseconds.
     pub gap_us: (u64, u64),
     /// The cluster group's messages reach some hosts up to so much later, in microseconds.
     pub late_us_max: u64,
-    /// Nothing else goes wrong: updates must be answered as by one server, whichever replica is primary.
+    /// The run has no faults, so updates must be answered as by one server, whichever replica is primary.
     pub is_only_disturbance: bool,
-    /// What is drawn from.
+    /// The actions among which the operator chooses. One that is listed twice is twice as likely.
     pub actions: Vec<Action>,
-    /// Hosts that may join.
+    /// The number of spare hosts, which may join.
     pub spares: usize,
 }
 
 impl Setup {
-    /// In some runs the ring changes beside all else that happens, in some nothing else happens.
+    /// Decides whether the ring changes in a run with available buckets, and whether faults strike meanwhile.
     pub(crate) fn change_ring(&mut self) {
         let (mut rng, mut moving) = (Rng::new(self.seed, RING_STREAM), Rng::new(self.seed, MOVING_STREAM));
         match rng.below(10) {
@@ -68,7 +69,7 @@ impl Setup {
     }
 
     fn beside_faults(&mut self, actions: Vec<Action>, spares: usize, rng: &mut Rng) {
-        // Voters whose disks lie may decide two things under one number.
+        // Voters whose disks lie about syncs could commit two different entries at one index.
         self.faults.retain(|fault| *fault != FaultKind::LyingSync);
         self.ring = Some(RingPlan {
             gap_us: rng.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
@@ -119,7 +120,7 @@ impl Setup {
             plan.away = plan.away.filter(|_| rng.percent(50)).map(|_| rng.index(hosts));
             plan.faulty_us = plan.faulty_us.min(300_000_000);
         }
-        // No other bucket in memory can be given another n.
+        // A memory bucket can be given another n only if it is buffered.
         for bucket in self
             .buckets
             .iter_mut()
@@ -129,8 +130,8 @@ impl Setup {
         }
     }
 
-    /// Many writes miss a replica, and little repairs that: a move that reads too few replicas finds nothing to cover
-    /// up for it.
+    /// Makes many writes miss a replica, and pauses anti-entropy. Then no repair hides the bug of a move that reads too
+    /// few replicas.
     fn let_copies_differ(&mut self) {
         self.pauses_anti_entropy = true;
         self.network.loss = 100;
@@ -140,7 +141,7 @@ impl Setup {
 
     fn calm_all_but_the_ring(&mut self, rng: &mut Rng) {
         let moves = rng.percent(60);
-        // A step of a move takes half a second: some hosts are to miss several.
+        // A step of a move takes half a second, and some hosts should miss several steps.
         let late_us_max = rng.pick(&[20_000, 200_000, if moves { 2_000_000 } else { 400_000 }]);
         self.ring = Some(RingPlan {
             gap_us: (500_000, 2_000_000),
@@ -164,7 +165,7 @@ impl Setup {
         self.skew_ms_max = 0;
         self.drift_ppm_max = 0;
         self.network = draw_network(rng, true);
-        // What is read from a disk may take longer than the others to hear of a change.
+        // A read from disk may take longer than the other nodes need to hear of a change.
         self.disk.read_us_max = rng.pick(&[1_000, 100_000, 100_000]);
         self.load.clears = 0;
         self.running_max = RUNNING_MAX_DEFAULT;
@@ -179,8 +180,8 @@ impl Setup {
         }
     }
 
-    /// One replica is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments
-    /// open.
+    /// Makes one replica a read quorum, so that no other replica hides a fence that fails. Slow syncs lengthen the time
+    /// in which a fence matters.
     fn rely_on_single_replicas(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
             (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
@@ -192,7 +193,7 @@ impl Setup {
         self.partitions = self.partitions.min(4);
     }
 
-    /// The ring changes, and nothing else goes wrong.
+    /// True if the ring changes, and nothing else goes wrong.
     #[must_use]
     pub(crate) fn is_about_the_ring(&self) -> bool {
         self.ring.as_ref().is_some_and(|plan| plan.is_only_disturbance)
@@ -205,7 +206,7 @@ impl Setup {
         self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.kind.has_rescue() || has_absences
     }
 
-    /// How many machines there are, spare ones included.
+    /// The number of hosts, spare ones included.
     #[must_use]
     pub(crate) fn hosts(&self) -> usize {
         self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)

@@ -1,6 +1,6 @@
-//! Workload of clients that leave their keys for good. Each puts a value under a request id, repeats that at other
-//! nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches
-//! the key again. So no later write hides a resurrected value.
+//! Workload of clients that abandon their keys. Each puts a value under a request id, repeats that at other nodes until
+//! it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches the key again.
+//! So no later write hides a resurrected value.
 
 use torc_core::base::id::{ClientRequestId, RequestId};
 use torc_core::model::causality::{ClientContext, Value};
@@ -19,12 +19,12 @@ use crate::world::events::Alarm;
 /// A separate random stream.
 const STREAM: u64 = 21;
 const CLIENTS: usize = 3;
-/// Short: a repeat finds the network as the first found it.
+/// The timeout is short, so that a repeat meets the same fault as the first attempt.
 const TIMEOUT_MS: u64 = 300;
 const GIVE_UP_AFTER_US: u64 = 300_000;
 /// A client that was refused this often goes on to the next key.
 const ATTEMPTS_MAX: u32 = 8;
-/// Every key is read at the end.
+/// The number of keys is bounded, since each is read at the end.
 const KEYS_MAX: usize = 24;
 
 #[derive(Debug)]
@@ -36,12 +36,12 @@ struct InFlight {
 /// What a client does with its key.
 #[derive(Clone, Copy, Debug, Default)]
 enum Phase {
-    /// Nothing: it has left its last key, if it had one.
+    /// The client has abandoned its last key, or had none yet.
     #[default]
     Left,
-    /// It puts this until it is answered.
+    /// The client repeats this put until it is acknowledged.
     Put(PutId),
-    /// It deletes what the answer to this put named.
+    /// The client sends the first of these, a delete of what the answer to the second named.
     Delete(PutId, PutId),
     /// The put is repeated once more, as by a proxy that has not heard of the answer.
     Repeat(PutId),
@@ -58,7 +58,7 @@ pub(crate) struct AbandonedKeys {
 }
 
 impl AbandonedKeys {
-    /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
+    /// Schedules the clients' first requests, in the runs that have them. They send none after `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
@@ -77,13 +77,13 @@ impl AbandonedKeys {
         }
     }
 
-    /// True once nobody waits for anything.
+    /// True if no client waits for an answer.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
         self.closed_loop.are_idle()
     }
 
-    /// A client's wait is over.
+    /// A client's pause is over, or it gives up on its request.
     pub(crate) fn on_alarm(
         &mut self,
         client: usize,
@@ -103,7 +103,7 @@ impl AbandonedKeys {
         Ok(())
     }
 
-    /// A node hung up.
+    /// The node that had a request has died.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.closed_loop.client_of(request) {
             self.closed_loop.take(client);
@@ -111,7 +111,7 @@ impl AbandonedKeys {
         }
     }
 
-    /// A node answered; `None` if the request is not one of these.
+    /// Judges an answer; `None` if the request is another workload's.
     pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
@@ -176,7 +176,7 @@ impl AbandonedKeys {
         self.rest(client, world);
     }
 
-    /// Mostly at once: what made the first attempt fail has not ended yet.
+    /// Lets a client pause. Most pauses are short, so that the fault which failed an attempt has not ended by the next.
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us = self.rng.log_between(0, 1_000_000);
         self.closed_loop.wake_at(client, world.now_us + 1 + think_us, world);

@@ -19,17 +19,17 @@ use crate::world::data_centres::answers_of;
 use crate::world::disk::Changed;
 use crate::world::events::{Alarm, Event};
 
-/// Some wait less than the update that they are coalesced with, some more.
+/// The timeouts differ, so that some updates wait less than the one that they are coalesced with, and some more.
 const TIMEOUTS_MS: [u32; 4] = [400, 1_000, 1_500, 3_000];
 const GIVE_UP_AFTER_US: u64 = 2_000_000;
 const REST_US_MAX: u64 = 2_000_000;
-/// The same while the ring changes.
+/// The longest pause between two bursts in a run in which only the ring changes, in microseconds.
 const SHORT_REST_US_MAX: u64 = 100_000;
 /// The nodes of a new cluster have met by then.
 const MEETING_US: u64 = 2_000_000;
-/// Bytes of what one appends: so the length that it is answered says where it stands.
+/// The length of what each client appends. As it is fixed, the length in an answer says where the token stands.
 const TOKEN_BYTES: usize = 6;
-/// A field that all of them write.
+/// The field that all clients write.
 const HOT: &str = "hot";
 
 /// What all clients of a burst do.
@@ -73,9 +73,9 @@ pub(crate) struct HotKeyWorkload {
     updates: Vec<SentUpdate>,
     pending: BTreeMap<RequestId, usize>,
     read_request: Option<RequestId>,
-    /// Who has stamped what was applied to the key since they asked.
+    /// The actors that have stamped writes to the key since the burst began.
     stampers: BTreeSet<ActorId>,
-    /// What the key held before.
+    /// The key's string before the burst, or in `fields` the fields of its hash.
     text: String,
     fields: BTreeSet<String>,
 }
@@ -87,8 +87,8 @@ fn have_all_met(world: &World) -> bool {
 }
 
 impl HotKeyWorkload {
-    /// A workload that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of
-    /// the bucket overlaps each write and nobody clears it.
+    /// Schedules the first burst; none begins after `until_us`. The workload is enabled in three of ten runs and in
+    /// those in which only the ring changes, provided that the bucket's quorums overlap and nobody clears it.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
@@ -118,13 +118,13 @@ impl HotKeyWorkload {
         }
     }
 
-    /// True once nobody waits for anything.
+    /// True if no client waits for an answer.
     #[must_use]
     pub(crate) fn is_done(&self) -> bool {
         self.pending.is_empty() && self.read_request.is_none()
     }
 
-    /// A wait is over.
+    /// A pause is over, or the clients give up on their requests.
     pub(crate) fn on_alarm(&mut self, wait: u64, world: &mut World) -> Result<(), Violation> {
         if !self.is_enabled || wait != self.last_wait {
             return Ok(());
@@ -164,7 +164,7 @@ impl HotKeyWorkload {
         }
     }
 
-    /// A node hung up.
+    /// The node that had a request has died.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, world: &mut World) {
         if self.read_request == Some(request) {
             self.read_request = None;
@@ -174,7 +174,7 @@ impl HotKeyWorkload {
         }
     }
 
-    /// A node answered; `None` if the request is not one of these.
+    /// Judges an answer; `None` if the request is another workload's.
     pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
@@ -223,8 +223,9 @@ impl HotKeyWorkload {
         }
     }
 
-    /// All ask at once, and at one node: as long as it can, it sends them all to the same replica. Where nothing but
-    /// the ring changes they ask at several, which may know of different ones.
+    /// All clients send an update at once. They use one node, which forwards them all to the same replica for as long
+    /// as it can. In a run in which only the ring changes they use several nodes, which may disagree about that
+    /// replica.
     fn burst(&mut self, world: &mut World) {
         let is_hash = self.key % 2 == 1;
         self.burst_kind = match is_hash {
@@ -310,7 +311,7 @@ impl HotKeyWorkload {
         );
     }
 
-    /// On with another key.
+    /// Goes on with a new key.
     fn start_over(&mut self, world: &mut World) {
         self.key += 1;
         self.text.clear();
@@ -329,9 +330,9 @@ impl HotKeyWorkload {
         let updates = std::mem::take(&mut self.updates);
         let is_exact = updates.iter().all(|sent| sent.result != Some(UpdateResult::Unknown));
         if self.stampers.len() > 1 && !(is_exact && world.setup.is_about_the_ring()) {
-            // At two replicas they may not have seen one another's, which is what an available bucket is allowed. If
-            // the ring alone has changed, only what nobody could tell may come at any time, and hide what was
-            // acknowledged.
+            // Updates that ran at two replicas may have missed one another, which an available bucket allows. If only
+            // the ring has changed, that is excused only by an update with an unknown outcome: it may arrive at any
+            // time, and hide an acknowledged one.
             self.start_over(world);
             return Ok(());
         }
@@ -353,7 +354,7 @@ impl HotKeyWorkload {
             );
             return Violation::new("hot key", words);
         }
-        // What nobody could tell may still come.
+        // An update with an unknown outcome may still be applied, so its key can't be used again.
         if is_exact && !self.rng.percent(20) {
             self.rest(world);
         } else {
@@ -362,7 +363,7 @@ impl HotKeyWorkload {
         Ok(())
     }
 
-    /// Each token stands once, where the length that was answered says.
+    /// Checks that each token stands once, where the length in its answer says.
     fn judge_text(&mut self, updates: &[SentUpdate], view: &KeyView) -> Result<(), String> {
         let text = match view {
             KeyView::String { value, .. } => String::from_utf8_lossy(value).into_owned(),
@@ -387,7 +388,8 @@ impl HotKeyWorkload {
         Ok(())
     }
 
-    /// Each has its field, and one of them was the first to set the one that all set.
+    /// Checks that each client's own field is there, and that only one client was told that it set the shared field
+    /// first.
     fn judge_fields(&mut self, updates: &[SentUpdate], is_exact: bool, view: &KeyView) -> Result<(), String> {
         let fields = fields_of(view)?;
         if let Some(gone) = self.fields.iter().find(|name| !fields.contains_key(*name)) {
@@ -424,7 +426,7 @@ impl HotKeyWorkload {
         Ok(())
     }
 
-    /// One of them deleted the field.
+    /// Checks that only one client was told that it deleted the shared field.
     fn judge_deletes(&mut self, updates: &[SentUpdate], is_exact: bool, view: &KeyView) -> Result<(), String> {
         let fields = fields_of(view)?;
         let numbers: Vec<i64> = updates

@@ -27,27 +27,27 @@ use crate::world::events::Alarm;
 
 /// How long a client waits beyond a request's timeout before it hangs up, in microseconds.
 const GIVE_UP_AFTER_US: u64 = 2_000_000;
-/// Request ids used on one key: a record remembers sixteen, and a retry may leave two.
+/// The most puts with a request id on one key. A record remembers sixteen ids, and a retried put may leave two.
 const REQUEST_IDS_MAX: usize = 5;
 /// In runs with tombstone GC, clients end by deleting what they see, for as long as this, in microseconds.
 const CLEANING_US: u64 = 6_000_000;
 /// A batch names no timeout: it has the default.
 const BATCH_TIMEOUT_MS: u64 = 5_000;
-/// Of [`KeyValueClients::reading_rng`].
+/// The random stream that decides which puts read first.
 const READING_STREAM: u64 = 14;
-/// Decides who counts by data centre.
+/// The random stream that decides which quorums count by data centre.
 const DATA_CENTRES_STREAM: u64 = 19;
-/// As good as for ever.
+/// Ten years, which no run reaches.
 const TTL_LONG_MS: u64 = 315_360_000_000;
 
-/// A context and what its owner was shown.
+/// A causal context that a client was given, with the puts that it was shown along with it.
 #[derive(Clone, Debug)]
 struct HeldContext {
     context: ClientContext,
     saw: Vec<PutId>,
 }
 
-/// One thing that was asked.
+/// A request, or one operation of a batch.
 #[derive(Clone, Debug)]
 enum Part {
     Get(AskedRead),
@@ -83,7 +83,7 @@ struct Client {
 pub(crate) struct KeyValueClients {
     clients: Vec<Client>,
     closed_loop: ClosedLoop<InFlight>,
-    /// The last token anybody had of each key.
+    /// The last context that any client was given, by key.
     shared: BTreeMap<KeyId, HeldContext>,
     reads: Vec<Vec<StrictRead>>,
     rng: Rng,
@@ -95,7 +95,7 @@ pub(crate) struct KeyValueClients {
 }
 
 impl KeyValueClients {
-    /// Clients that begin soon and stop asking at `until_us`.
+    /// Schedules the clients' first requests. They send none after `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, history: &History, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, 4);
@@ -117,13 +117,13 @@ impl KeyValueClients {
         }
     }
 
-    /// True once nobody waits for anything.
+    /// True if no client waits for an answer.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
         self.closed_loop.are_idle()
     }
 
-    /// A client's wait is over.
+    /// A client's pause is over, or it gives up on its request.
     pub(crate) fn on_alarm(
         &mut self,
         client: usize,
@@ -146,7 +146,7 @@ impl KeyValueClients {
         Ok(())
     }
 
-    /// A node hung up.
+    /// The node that had a request has died.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         let Some(client) = self.closed_loop.client_of(request) else {
             return;
@@ -157,7 +157,7 @@ impl KeyValueClients {
         }
     }
 
-    /// A node answered.
+    /// Judges the answer to a request, if it is one of these clients'.
     pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
@@ -195,7 +195,7 @@ impl KeyValueClients {
                     request_ids::check_answers(history, *id)?;
                     reading_first::check_answered(history, *id)?;
                     let put = &history.puts[*id];
-                    // What a put found that read first, its answer does not name.
+                    // The answer to a put that read first does not name what the put found.
                     let mut saw = if put.reads_first { Vec::new() } else { put.saw.clone() };
                     saw.push(*id);
                     self.keep(
@@ -286,7 +286,7 @@ impl KeyValueClients {
         self.consider_retry(client, id, history);
     }
 
-    /// Nobody can tell what became of what was asked.
+    /// A request has got no answer, so the outcome of its puts is unknown.
     fn on_silence(&mut self, client: usize, in_flight: &InFlight, history: &mut History, world: &World) {
         for part in &in_flight.parts {
             if let Part::Put(id) = part {
@@ -308,7 +308,7 @@ impl KeyValueClients {
         self.clients[client].contexts.insert(key, held);
     }
 
-    /// Thinks before the next thing.
+    /// Lets a client pause before its next request.
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us_max = world.setup.load.think_us_max;
         let think_us = self.rng.log_between(0, think_us_max);
@@ -420,7 +420,7 @@ impl KeyValueClients {
         });
         let id = history.puts.len();
         let size = own.unwrap_or(history.keys[key].bucket.w);
-        // With an id it may be repeated at any host.
+        // A put with a request id may be repeated at any host.
         let w = history.keys[key].answers(size, (!has_id).then_some(host), dcs);
         let (sent, saw) = held.map_or((None, Vec::new()), |held| (Some(held.context), held.saw));
         history.begin(PutHistory {
@@ -454,7 +454,7 @@ impl KeyValueClients {
         })
     }
 
-    /// Sort keys of a key, or a page of the bucket.
+    /// Draws a listing of a key's sort keys, or of a page of the bucket.
     fn draw_listing(&mut self, key: KeyId, timeout_ms: u64, history: &History) -> (Command, Part) {
         let bucket = history.keys[0].bucket.id;
         let options = Options {

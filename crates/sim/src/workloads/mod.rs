@@ -1,4 +1,5 @@
-//! Workloads, which act on the cluster in a run: clients of several kinds, and the operator.
+//! Workloads, which act on the cluster in a run: the clients of available buckets, and what other runs share with them,
+//! such as the operator.
 
 pub(crate) mod abandoned_keys;
 pub(crate) mod closed_loop;

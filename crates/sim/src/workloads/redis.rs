@@ -26,11 +26,11 @@ use crate::world::events::Alarm;
 const CLIENTS: usize = 2;
 const TIMEOUT_MS: u32 = 1_000;
 const GIVE_UP_AFTER_US: u64 = 2_000_000;
-/// A client that has lost track this often has seen enough.
+/// A client stops once it has had to give up this many keys.
 const KEYS_MAX: u64 = 40;
-/// All fields there are.
+/// The fields of hashes.
 const FIELDS: [&str; 3] = ["f0", "f1", "f2"];
-/// Decades away.
+/// An expiry that is decades away.
 const FAR: Wall = Wall(EPOCH_MS + 1_000_000_000_000);
 
 /// What a server would answer.
@@ -48,9 +48,9 @@ struct InFlight {
     asked: String,
     expected: Expected,
     after: RedisKey,
-    /// Only that is known of the key, and that much for sure.
+    /// This is the first command on the key since a clear was acknowledged, so the key is certainly absent.
     is_cleared: bool,
-    /// It clears the bucket: which one of the history's.
+    /// If the command clears the bucket, its index in `History::flushes`.
     flush: Option<usize>,
 }
 
@@ -59,11 +59,11 @@ struct Client {
     key: u64,
     model: RedisKey,
     told: Vec<String>,
-    /// It was being asked something while another client cleared the bucket.
+    /// The client had a command in flight while another cleared the bucket.
     overlaps: bool,
-    /// It was answered then what only that clear explains.
+    /// A reply that the client got meanwhile, and that is wrong unless that clear was applied.
     doubt: Option<String>,
-    /// The key is gone, whatever else befell the bucket: nothing was asked of it since a clear was acknowledged.
+    /// The key is certainly absent: a clear was acknowledged, and no command on the key was sent since.
     is_cleared: bool,
 }
 
@@ -72,13 +72,13 @@ pub(crate) struct RedisClients {
     clients: Vec<Client>,
     closed_loop: ClosedLoop<InFlight>,
     bucket: BucketId,
-    /// Only replicas count. In some runs fallbacks count too, and nothing is expected of what is read.
+    /// Only replicas count for quorums. In the other runs fallbacks count too, and replies are not checked.
     is_strict: bool,
-    /// Quorums of replicas that overlap: only then does each read see the write before.
+    /// Requests are strict and their quorums overlap. Only then does each read see the write before.
     is_quorate: bool,
-    /// The same, as long as nobody can tell what became of a clear.
+    /// Replies must match the model: quorums overlap, and no clear has had an unknown outcome.
     is_exact: bool,
-    /// Of each of those quorums.
+    /// The size of the read quorum, and in `w` that of the write quorum.
     r: u8,
     w: u8,
     rng: Rng,
@@ -87,7 +87,7 @@ pub(crate) struct RedisClients {
 }
 
 impl RedisClients {
-    /// Clients that begin soon and stop asking at `until_us`.
+    /// Schedules the clients' first requests. They send none after `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
@@ -115,13 +115,13 @@ impl RedisClients {
         }
     }
 
-    /// True once nobody waits for anything.
+    /// True if no client waits for an answer.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
         self.closed_loop.are_idle()
     }
 
-    /// A client's wait is over.
+    /// A client's pause is over, or it gives up on its request.
     pub(crate) fn on_alarm(
         &mut self,
         client: usize,
@@ -142,7 +142,7 @@ impl RedisClients {
         Ok(())
     }
 
-    /// A node hung up.
+    /// The node that had a request has died.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.closed_loop.client_of(request) {
             if let Some(in_flight) = self.closed_loop.take(client) {
@@ -152,7 +152,7 @@ impl RedisClients {
         }
     }
 
-    /// Nobody can tell what became of what was asked.
+    /// A request has got no answer, so its outcome is unknown.
     fn on_silence(&mut self, client: usize, in_flight: &InFlight, history: &mut History, world: &World) {
         match in_flight.flush {
             Some(flush) => self.end_flush(client, flush, WriteFate::Unknown, history, world),
@@ -170,7 +170,7 @@ impl RedisClients {
         }
     }
 
-    /// A node answered; `None` if the request is not one of these.
+    /// Judges an answer; `None` if the request is another workload's.
     pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
@@ -263,7 +263,7 @@ impl RedisClients {
                 }
             }
             WriteFate::NotApplied => {}
-            // It may hide, at any time from now on, whatever is stamped by a slower clock.
+            // The clear may be applied at any later time, and hide whatever a slower clock has stamped.
             WriteFate::Unknown | WriteFate::Pending => self.is_exact = false,
         }
         if !(0..CLIENTS).any(|client| self.is_flushing(client)) {
@@ -271,7 +271,7 @@ impl RedisClients {
         }
     }
 
-    /// Nobody can tell what the key holds: the next one.
+    /// Goes on with a new key, since the value of the old one is unknown.
     fn start_over(&mut self, client: usize) {
         let this = &mut self.clients[client];
         this.key += 1;
@@ -279,7 +279,7 @@ impl RedisClients {
         this.told.clear();
         this.doubt = None;
         this.is_cleared = false;
-        // What is under way concerns the old key, unless it clears them all.
+        // A command in flight is about the old key, so its answer is ignored. That of a clear still matters.
         if !self.is_flushing(client) {
             self.closed_loop.take(client);
         }

@@ -31,7 +31,7 @@ pub(crate) fn make_or_drop(rng: &mut Rng, world: &World) -> cluster::Command {
     id_in(cluster).map_or_else(|| cluster.to_create(bucket, wanted), cluster::Command::Drop)
 }
 
-/// Every host that knows the bucket is asked something.
+/// Sends a random request for the bucket to every host that knows it.
 pub(crate) fn ask(rng: &mut Rng, world: &mut World) {
     for host in 0..world.hosts.len() {
         let Some(bucket) = world.cluster_at(host).and_then(id_in) else {

@@ -11,13 +11,13 @@ use crate::world::World;
 use crate::world::events::Event;
 use crate::world::sending::Parcel;
 
-/// The same for each direction of each link.
+/// The bandwidth, which each direction of each link has for itself.
 #[derive(Debug)]
 pub(crate) struct Bandwidth {
     bytes_per_ms: u64,
     /// By sender and receiver: when all that was sent so far has arrived, in microseconds.
     busy_until_us: BTreeMap<(usize, usize), u64>,
-    /// What all links were given.
+    /// The bytes that were sent on all links together.
     pub sent_bytes: u64,
 }
 

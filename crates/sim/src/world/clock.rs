@@ -10,7 +10,7 @@ pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 pub(crate) struct Clock {
     /// Added to the true time, in milliseconds.
     pub offset_ms: i64,
-    /// How much faster it runs, in parts per million.
+    /// How much faster than the true time the clocks run, in parts per million.
     pub drift_ppm: i64,
     /// What the monotonic clock said at `booted_us`, in microseconds.
     pub origin_us: u64,

@@ -15,7 +15,7 @@ fn share(dc: Option<usize>, count: u8) -> QuorumShare {
     QuorumShare { dc, count }
 }
 
-/// The data centre of a host; neighbours are in different ones.
+/// The data centre of a host. Hosts are assigned to them in turn.
 #[must_use]
 pub(crate) fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs
@@ -32,8 +32,7 @@ pub(crate) fn answers_of(size: QuorumSize, n: u8) -> u8 {
     }
 }
 
-/// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together.
-/// Empty: it can't be met there.
+/// The replicas that have to answer a client of the host `asked`. Empty if the quorum can't be met at that host.
 #[must_use]
 pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<QuorumShare> {
     let copies = |dc: usize| replicas.iter().filter(|&&replica| dc_of(replica, dcs) == dc).count() as u8;
@@ -54,7 +53,7 @@ pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usiz
     }
 }
 
-/// How many that is, whichever host is asked: no host asks for fewer.
+/// The fewest replicas that a quorum needs in total, at any host.
 #[must_use]
 pub(crate) fn least(size: QuorumSize, replicas: &[usize], dcs: usize) -> u8 {
     let total = |asked: usize| {

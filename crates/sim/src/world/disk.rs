@@ -28,13 +28,13 @@ use crate::world::image::{Entry, Hints, Image, Records, put};
 /// How syncs go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SyncMode {
-    /// As they should.
+    /// Syncs work.
     Honest,
-    /// They say that they succeeded and did nothing.
+    /// Syncs report success and do nothing.
     Lying,
-    /// The next one fails.
+    /// The next sync fails.
     Failing,
-    /// They take this many microseconds more.
+    /// Syncs take this many microseconds more.
     Slow(u64),
 }
 
@@ -51,14 +51,14 @@ pub(crate) struct Changed {
     pub key: RecordKey,
     /// What reads gave before.
     pub before: Option<Arc<Record>>,
-    /// What they give now.
+    /// What reads give now.
     pub after: Arc<Record>,
 }
 
 /// What applying a batch did.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// In order.
+    /// The records that were written, in order.
     pub changed: Vec<Changed>,
     /// Records that were removed, as they were.
     pub removed: Vec<(RecordKey, Arc<Record>)>,
@@ -76,7 +76,7 @@ pub(crate) struct Batch {
 pub(crate) struct Disk {
     /// Survives everything but a wipe.
     durable: Image,
-    /// What whoever trusts the answers believes to be durable.
+    /// The records that the disk has reported durable, be that true or not.
     believed: Records,
     /// What reads see.
     applied: Records,
@@ -84,28 +84,31 @@ pub(crate) struct Disk {
     memory: Records,
     /// Hints, as they were applied.
     hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
-    /// Those of them that whoever trusts the answers believes to be durable.
+    /// The hints that the disk has reported durable.
     believed_hints: Hints,
+    /// The write-ahead log's entries that are applied and not yet durable.
     log: VecDeque<Entry>,
     /// How many log entries the sync in flight covers.
     syncing: usize,
+    /// The commits that wait for the writer.
     asked: VecDeque<Asked>,
     /// Marks of the clock that are not durable, each with the number of entries before it in `log` and `asked`.
     clock_marks: VecDeque<(usize, Hlc)>,
+    /// The commits that wait for the sync in flight.
     waiting: Vec<Token>,
-    /// The bytes of what was asked for and is not applied.
+    /// The bytes of the commits in `asked`.
     asked_bytes: usize,
-    /// The bytes of what waits for the sync in flight.
+    /// The bytes of the commits in `waiting`.
     waiting_bytes: usize,
     is_busy: bool,
     pub mode: SyncMode,
     /// If set, a sync takes longer the more it writes.
     pub bytes_per_second: Option<u64>,
-    /// What it has space for.
+    /// How much free space the store reports.
     pub space: DiskSpace,
-    /// The system gives it no space: commits wait.
+    /// The file system refuses all writes, so commits wait.
     pub is_full: bool,
-    /// A sync failed.
+    /// A sync has failed, so the store refuses everything until it is restarted.
     pub is_out_of_service: bool,
     /// Reads that fail without proof of damage, in percent.
     pub failing_reads: u64,
@@ -118,7 +121,8 @@ pub(crate) struct Disk {
     /// It lied, and some of what it lied about is still not durable.
     pub has_lied: bool,
     damaged: BTreeSet<RecordKey>,
-    /// Damaged files: of the names between their first and last, what is not in memory is unknown, absent or not.
+    /// The damaged files. For a name in the range of one, only a record in memory can be read: the disk can't even say
+    /// that the name is absent.
     corrupt: Vec<Corruption>,
 }
 
@@ -190,14 +194,14 @@ impl Disk {
         !std::mem::replace(&mut self.is_busy, true)
     }
 
-    /// Queues a mark of the clock behind what was asked for. Nobody waits for it, so it is not answered.
+    /// Queues a high-water mark of the clock behind the queued commits. Nobody waits for it, so it is not answered.
     pub(crate) fn mark_clock(&mut self, mark: Hlc) {
         if !self.is_out_of_service {
             self.clock_marks.push_back((self.log.len() + self.asked.len(), mark));
         }
     }
 
-    /// Applies everything that was asked for.
+    /// Applies all queued commits.
     pub(crate) fn apply_batch(&mut self) -> Batch {
         let mut batch = Batch::default();
         self.asked_bytes = 0;
@@ -223,7 +227,7 @@ impl Disk {
         batch
     }
 
-    /// The sync in flight is over. True if more was asked for meanwhile.
+    /// Ends the sync in flight. Returns the answers to its commits, and whether more commits were queued meanwhile.
     pub(crate) fn finish_sync(&mut self) -> (Vec<(Token, StoreReply)>, bool) {
         let waiting = std::mem::take(&mut self.waiting);
         self.waiting_bytes = 0;
@@ -259,7 +263,7 @@ impl Disk {
         }
     }
 
-    /// The bytes that it was handed and has not answered for: a store keeps them in memory.
+    /// The bytes of the commits that have no answer yet, which a real store keeps in memory.
     #[must_use]
     pub(crate) fn unanswered_bytes(&self) -> usize {
         self.asked_bytes + self.waiting_bytes
@@ -282,7 +286,7 @@ impl Disk {
         self.restart();
     }
 
-    /// Everything is gone.
+    /// Empties the disk.
     pub(crate) fn wipe(&mut self) {
         self.durable = Image::default();
         self.damaged.clear();
@@ -304,7 +308,7 @@ impl Disk {
         self.restart();
     }
 
-    /// A record's bytes are changed. False if there is no such record.
+    /// Damages one record. False if there is no such record, or if the write-ahead log is not empty.
     pub(crate) fn flip_bit(&mut self, key: &RecordKey) -> bool {
         // What is still in the log would be written again over the damage.
         if !self.log.is_empty() || !self.durable.records.contains_key(key) {
@@ -314,8 +318,8 @@ impl Disk {
         self.damaged.insert(key.clone())
     }
 
-    /// A file is damaged that may hold every name from `first` to `last`. False if it can't be told what would be in
-    /// it.
+    /// Damages a file that may hold every name from `first` to `last`. False if the write-ahead log is not empty, since
+    /// the file's contents can't be told then.
     pub(crate) fn corrupt(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
         if !self.log.is_empty() {
             return false;
@@ -331,7 +335,8 @@ impl Disk {
         true
     }
 
-    /// Gives up what lies within a damaged file, newer records of other files too; what is in memory alone stays.
+    /// Drops all records in the range of a damaged file, including newer ones in other files. Records that are only in
+    /// memory stay.
     pub(crate) fn discard(&mut self, corrupt: &Corruption) {
         let in_memory: BTreeSet<RecordKey> = self
             .log
@@ -375,12 +380,12 @@ impl Disk {
         self.applied.keys().chain(self.memory.keys()).cloned().collect()
     }
 
-    /// The cluster group's log begins, before the node starts.
+    /// Writes the beginning of the cluster group's log, before the node starts.
     pub(crate) fn begin_log(&mut self, change: LogChange) {
         self.durable.apply(&Entry::Log(Box::new(change)));
     }
 
-    /// True if it knows a cluster.
+    /// True if the disk has a log, and so belongs to a cluster.
     #[must_use]
     pub(crate) fn has_log(&self) -> bool {
         !self.durable.logs.is_empty()
@@ -392,7 +397,8 @@ impl Disk {
         self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
     }
 
-    /// What the next boot finds. Its number is durable, and the marker gone, before the node starts.
+    /// Begins a boot, and returns what it finds. The boot's number is durable, and the clean marker gone, before the
+    /// node starts.
     pub(crate) fn boot(&mut self, nonce: u64) -> Image {
         let found = self.durable.clone();
         for entry in [
@@ -420,7 +426,7 @@ impl Disk {
         self.restart();
     }
 
-    /// What a running process would read: the record and whether it can be read.
+    /// The record that a running process would read; `None` if it is absent or unreadable.
     #[must_use]
     pub(crate) fn current(&self, key: &RecordKey, class: StorageClass) -> Option<&Arc<Record>> {
         if class == StorageClass::Disk && self.is_unreadable(key) {
@@ -429,7 +435,8 @@ impl Disk {
         self.records(class).get(key)
     }
 
-    /// What a cache in front of the disk would know: about three records of four, the same ones until they are written.
+    /// What a cache in front of the disk would know; `None` for a miss. It has about three records of four, and a
+    /// record stays in or out of it until it is written.
     fn cached(&self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         let is_unreadable = class == StorageClass::Disk && self.damaged.contains(key);
         let record = self.records(class).get(key);
@@ -438,7 +445,7 @@ impl Disk {
         (!self.is_out_of_service && !is_unreadable && !is_cold).then_some(record)
     }
 
-    /// What whoever trusts the disk's answers believes to be durable.
+    /// The record that the disk has reported durable, unless it is damaged.
     #[must_use]
     pub(crate) fn believed(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         if self.damaged.contains(key) {
@@ -479,7 +486,7 @@ impl Disk {
             }
             Entry::Meta(Meta::Delivered(replica, key)) => {
                 let name = (*replica, key.clone());
-                // Nobody should rely on it any more, although it is there again after a crash at the wrong moment.
+                // Nobody should rely on what was deleted, although a crash before the next sync brings it back.
                 self.believed_hints.remove(&name);
                 batch.delivered.extend(self.hints.remove(&name));
             }
@@ -514,7 +521,7 @@ impl Disk {
                     after: Arc::clone(after),
                 }),
                 None => {
-                    // Nobody should rely on it any more, although it is there again after a crash at the wrong moment.
+                    // Nobody should rely on what was deleted, although a crash before the next sync brings it back.
                     self.believed.remove(&write.key);
                     batch.removed.extend(before.map(|before| (write.key.clone(), before)));
                 }
@@ -570,7 +577,7 @@ impl Disk {
         self.has_lied &= !self.log.is_empty();
     }
 
-    /// Memory is empty, reads see what is durable.
+    /// Forgets all that was in memory, so that reads see only what is durable.
     fn restart(&mut self) {
         self.log.clear();
         self.syncing = 0;

@@ -5,16 +5,17 @@ use torc_core::model::storage::StoreOp;
 
 use crate::world::sending::Parcel;
 
-/// What waits in the queue.
+/// Something that happens at a set time. A `usize` is the index of a host. A `u32` is the number of a boot of that
+/// host: the event is dropped if the host has restarted since.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A message arrives.
+    /// A message from this node arrives at the host.
     Deliver(usize, NodeId, Parcel),
     /// A message arrives for the boot that has made its link.
     DeliverOnLink(usize, u32, NodeId, Parcel),
     /// Some bytes of a message arrive on a slow link.
     Arriving(usize, NodeId),
-    /// A node's deadline.
+    /// A node's deadline has come.
     Tick(usize, u32),
     /// A read reaches the store.
     Read {
@@ -23,7 +24,7 @@ pub(crate) enum Event {
         token: Token,
         op: StoreOp,
     },
-    /// The writer takes what was asked for.
+    /// The store's writer applies the queued commits.
     Commit(usize, u32),
     /// A sync is over.
     Synced(usize, u32),
@@ -33,11 +34,11 @@ pub(crate) enum Event {
     Dismissed(usize),
     /// A host starts.
     Boot(usize, u32),
-    /// A paused host goes on.
+    /// A paused host resumes.
     Resume(usize, u32),
     /// A stopping host checks whether it is drained, after `polls` earlier checks.
     Drain { host: usize, boot: u32, polls: u32 },
-    /// For whoever drives the world: clients, faults.
+    /// An alarm for the driver of the run.
     Outside(Alarm),
 }
 
@@ -54,25 +55,25 @@ pub(crate) struct LinkNews {
     pub is_up: bool,
 }
 
-/// A timer of something outside the world.
+/// A timer of the clients, the operator or the faults. A client numbers its waits, to recognize an outdated alarm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Alarm {
-    /// A client, and which of its waits this is.
+    /// The number of a client, and that of its wait.
     Client(usize, u64),
-    /// A Redis client, and which of its waits this is.
+    /// The number of a Redis client of an available bucket, and that of its wait.
     Redis(usize, u64),
-    /// The hot-key workload, and which of its waits this is.
+    /// The number of a wait of the hot-key workload.
     HotKeyWorkload(u64),
-    /// A client that leaves its keys for good, and which of its waits this is.
+    /// The number of a client that abandons its keys, and that of its wait.
     AbandonedKeys(usize, u64),
     /// Operators trigger tombstone GC.
     Gc,
-    /// The ring changes.
+    /// The operator takes its next action.
     Ring,
     /// The operator and the planners look at the cluster.
     Tend,
     /// The next fault begins.
     Fault,
-    /// A fault ends; which one.
+    /// The ongoing fault with this index ends.
     Repair(usize),
 }

@@ -15,33 +15,31 @@ use crate::world::image::Image;
 use crate::world::membership::Standing;
 use crate::world::presence::ClientFacts;
 
-/// One machine.
+/// The place where one node runs. A machine may have several hosts.
 #[derive(Debug)]
 pub(crate) struct Host {
-    /// Of its node; 0 until it has joined.
+    /// The id of its node; 0 until that has joined.
     pub id: NodeId,
-    /// What it is to its operator.
     pub standing: Standing,
-    /// The running node.
+    /// `None` while the process is down.
     pub node: Option<Node>,
-    /// Outlives the node.
     pub disk: Disk,
     pub clock: Clock,
     /// How its process is configured. It counts only in runs with handshakes.
     pub transport: Transport,
     /// Its disk has been full at some time.
     pub was_full: bool,
-    /// What its node has told it for its clients.
+    /// What its node has reported for the host's Redis clients.
     pub client_facts: ClientFacts,
-    /// Counts starts: news for an earlier one is dropped.
+    /// The number of its current boot. Events for an earlier boot are dropped.
     pub boot: u32,
-    /// The process is paused; what comes in waits.
+    /// The process is paused, and its inputs wait in `inbox`.
     pub is_paused: bool,
-    /// No client is let in: it is being stopped.
+    /// The host refuses clients, because it is being stopped or waits for `ring_awaited`.
     pub is_closed: bool,
     /// A node of another cluster gets the writes that are sent to it.
     pub has_foreign_node: bool,
-    /// Its pulls and their replies name no rate, as those of release 0.3.0.
+    /// Its pulls and their replies name no transfer rate, like those of release 0.3.0.
     pub names_no_rates: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
     pub hears_late_us: u64,
@@ -49,12 +47,14 @@ pub(crate) struct Host {
     pub undisturbed_since_us: u64,
     /// Its disk was replaced by an older copy, or lied.
     pub has_old_disk: bool,
-    /// An old copy of its disk.
+    /// An old copy of its disk, which a fault may restore.
     pub copy: Option<Image>,
     /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
     pub(super) ring_awaited: u64,
     pub(super) inbox: VecDeque<Input>,
+    /// When the node's next tick is queued; `u64::MAX` if none is.
     pub(super) tick_at_us: u64,
+    /// The clients' requests that the node has not answered.
     pub(super) requests: BTreeSet<RequestId>,
 }
 

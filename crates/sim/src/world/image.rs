@@ -46,17 +46,17 @@ pub(crate) struct Image {
     pub logs: BTreeMap<GroupId, GroupLog>,
 }
 
-/// What one log entry says.
+/// One entry of the write-ahead log.
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
     Writes(Vec<Write>),
-    /// A fact.
+    /// A change of the node's metadata.
     Meta(Meta),
-    /// What becomes of a group's log.
+    /// A change of a group's Raft log.
     Log(Box<LogChange>),
     /// A boot begins under this nonce.
     Boot(u64),
-    /// A clean stop keeps what it knows of its trees.
+    /// The Merkle trees that a clean stop saves.
     Trees(Vec<u8>),
     /// The clean marker is written or taken away.
     Marker(Option<CleanMarker>),
@@ -100,7 +100,7 @@ impl Image {
     }
 }
 
-/// Writes or removes a record; gives what was there.
+/// Writes or removes a record, and returns the previous one.
 pub(super) fn put(records: &mut Records, write: &Write) -> Option<Arc<Record>> {
     match &write.record {
         Some(record) => records.insert(write.key.clone(), Arc::clone(record)),

@@ -1,4 +1,4 @@
-//! Host lifecycle: how hosts start, stop, crash, pause and connect to one another.
+//! Host lifecycle: how hosts start, stop, crash and pause.
 
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
@@ -19,7 +19,7 @@ use crate::world::membership::Standing;
 use crate::world::network::End;
 use crate::world::observations::{LossKind, Observation};
 
-/// How often a stopping host looks whether it is drained before it gives up.
+/// How often a stopping host checks whether it is drained before it gives up.
 const DRAIN_POLLS_MAX: u32 = 40;
 
 /// How soon a host with an empty disk asks again to be let in, in microseconds.
@@ -28,13 +28,13 @@ const JOIN_AGAIN_US: u64 = 50_000;
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Death {
-    /// The process alone: the operating system keeps what it was given.
+    /// Only the process dies, so the operating system keeps what it was given.
     Process,
-    /// The machine: what was not synced may be lost.
+    /// The machine loses power, so what was not synced may be lost.
     Machine,
-    /// The machine and its disk.
+    /// The machine dies, and its disk is emptied.
     Wipe,
-    /// The machine; its disk is replaced by an old copy, if there is one.
+    /// The machine dies, and its disk is replaced by an old copy, if there is one.
     Restore,
 }
 
@@ -128,10 +128,10 @@ impl World {
         }
     }
 
-    /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the
-    /// newest ring.
+    /// Restarts a host on the old copy of its disk. In a run with ring changes, nothing happens if it has the last disk
+    /// that knows the newest ring.
     pub(crate) fn restore(&mut self, host: usize, down_us: u64) {
-        // A disk that says that its node is alone waits for nobody, and decides anew.
+        // A node whose old disk says that it is the only member would wait for nobody, and commit other entries.
         let old = self.hosts[host]
             .copy
             .as_ref()
@@ -180,7 +180,7 @@ impl World {
         self.leave(host);
     }
 
-    /// Stops a host in order: no more clients, then wait for what is in flight, then the marker.
+    /// Stops a host cleanly: it refuses new clients, waits for what is in flight, and then writes the clean marker.
     pub(crate) fn stop(&mut self, host: usize) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             self.hosts[host].is_closed = true;
@@ -302,7 +302,7 @@ impl World {
         }
     }
 
-    /// A process goes on and finds what has come in meanwhile.
+    /// Resumes a paused process, and hands it the inputs that have come meanwhile.
     pub(crate) fn resume(&mut self, host: usize) {
         if !self.hosts[host].is_paused {
             return;
@@ -330,7 +330,7 @@ impl World {
         self.tell_health(host);
     }
 
-    /// Tells a node how its store is.
+    /// Tells a node its store's health.
     pub(crate) fn tell_health(&mut self, host: usize) {
         let disk = &self.hosts[host].disk;
         let health = StoreHealth {
@@ -341,7 +341,7 @@ impl World {
         self.step(host, Input::StoreHealth(health));
     }
 
-    /// The process is gone: its clients and its peers' connections with it.
+    /// Ends what depended on a host's process: its clients' requests, and its connections.
     fn leave(&mut self, host: usize) {
         self.hosts[host].node = None;
         self.hosts[host].is_paused = false;
@@ -358,7 +358,7 @@ impl World {
         }
     }
 
-    /// Which of these hints it no longer keeps as they were.
+    /// The keys of those hints of `before` that the host no longer has unchanged.
     fn gone_of(&self, host: usize, before: Hints) -> Vec<RecordKey> {
         let after = self.hosts[host].disk.believed_hints();
         let gone = before.into_iter().filter(|hint| after.get(&hint.0) != Some(&hint.1));
@@ -370,8 +370,8 @@ impl World {
         self.schedule(self.now_us + down_us, Event::Boot(host, boot));
     }
 
-    /// Everything that a host is believed to hold, damaged records with what they held: a disk that is replaced ends
-    /// the damage, and whoever read around it goes on without knowing what is gone.
+    /// All records that a host is believed to hold. A damaged one counts with what it held: replacing the disk ends the
+    /// damage, and nodes that have read around it never learn what is gone.
     pub(super) fn all_believed(&self, host: usize) -> Records {
         let disk = &self.hosts[host].disk;
         let believed = disk.all_names().into_iter().filter_map(|key| {

@@ -21,7 +21,7 @@ impl World {
         }
     }
 
-    /// Each end hears of the new connection in its own time.
+    /// Opens a connection. Each end learns of it after its own delay.
     pub(super) fn open_link(&mut self, a: usize, b: usize) {
         self.generation += 1;
         let generation = self.generation;

@@ -17,7 +17,7 @@ use crate::world::lifecycle::Death;
 use crate::world::observations::{LossKind, Observation};
 use crate::world::{World, handshakes};
 
-/// What a host is to its operator.
+/// What the operator intends for a host.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Standing {
     /// It has not been started yet.
@@ -54,14 +54,14 @@ fn member(host: usize, setup: &Setup) -> Member {
     }
     Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
-        // Neighbours are in different racks, also those of one data centre.
+        // Consecutive hosts of one data centre are in different racks.
         rack: format!("r{}", number / dcs % 3).into(),
         features: if setup.kind.has_tables() || setup.kind.is_split() {
             features::ALL
         } else if setup.kind == RunKind::Upgrading {
             features::FEED
         } else if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
-            // Tombstone GC has a path for each kind of member.
+            // Tombstone GC works differently with and without this feature, and runs must cover both.
             features::FEED | features::UPKEEP
         } else {
             features::FEED
@@ -71,7 +71,7 @@ fn member(host: usize, setup: &Setup) -> Member {
 }
 
 impl World {
-    /// Hosts of a standing.
+    /// The hosts that have this standing.
     pub(crate) fn standing(&self, standing: Standing) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(move |host| self.hosts[*host].standing == standing)
     }
@@ -96,7 +96,7 @@ impl World {
         Some(self.hosts[host].node.as_ref()?.group().cluster())
     }
 
-    /// True if another host that stays runs and knows the newest ring.
+    /// True if another wanted host is running and knows the newest ring.
     #[must_use]
     pub(crate) fn is_ring_known_beside(&self, host: usize) -> bool {
         let knows = |other| {
@@ -119,7 +119,7 @@ impl World {
         self.end(host, Death::Wipe);
     }
 
-    /// A host with an empty disk asks some member. True if its disk knows the cluster now.
+    /// A host with an empty disk asks a random member to admit it. True if its disk has the cluster's log now.
     pub(super) fn join(&mut self, host: usize) -> bool {
         let asked = self.rng.index(self.hosts.len());
         if self.handshakes.is_some() {
@@ -200,7 +200,7 @@ impl World {
         }
     }
 
-    /// If a node has applied a newer ring than any before, that is the world's.
+    /// Makes a host's ring the world's, if it is newer than any before.
     pub(super) fn follow(&mut self, host: usize) {
         let is_newer = |cluster: &&Cluster| cluster.epoch() > self.ring.epoch().number;
         let Some(cluster) = self.cluster_at(host).filter(is_newer).cloned() else {

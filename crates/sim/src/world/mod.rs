@@ -48,24 +48,20 @@ use crate::world::trace::Trace;
 
 #[derive(Debug)]
 pub(crate) struct World {
-    /// What it was drawn from.
     pub setup: Setup,
-    /// The machines.
     pub hosts: Vec<Host>,
-    /// Between them.
     pub network: Network,
-    /// In runs about access. In others, members link without one.
+    /// Set in runs about access. In other runs, members link without a handshake.
     pub handshakes: Option<Handshakes>,
-    /// What happened so far.
     pub trace: Trace,
     pub coverage: Coverage,
     /// A leader has dropped records of a feed for lack of space, and a checker has agreed.
     pub has_dropped_changes: bool,
-    /// For the driver to look at after each event.
+    /// What the driver has to check. It takes these after each event.
     pub observations: Vec<Observation>,
-    /// The buckets that stay, as they were founded.
+    /// The setup's buckets, as they were founded. It lacks those that are created later.
     pub catalog: Arc<Catalog>,
-    /// Where keys live, after the last change.
+    /// The newest ring that any node has applied.
     pub ring: Arc<Ring>,
     /// The true time, in microseconds.
     pub now_us: u64,
@@ -79,7 +75,7 @@ pub(crate) struct World {
     next_request: u64,
     generation: u32,
     last_boot_us: Vec<u64>,
-    /// A bit for each host that has taken a step.
+    /// A bit for each host that has taken a step since [`Self::take_stepped`] last returned it.
     stepped: u64,
     /// A disk was lost, replaced by an older copy, or had lied when the power failed.
     pub has_lost_disk: bool,
@@ -88,7 +84,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Hosts that are all about to start.
+    /// Builds a world whose founding members are all about to start.
     #[must_use]
     pub(crate) fn new(setup: Setup, steps_kept: usize) -> Self {
         let mut rng = Rng::new(setup.seed, 3);
@@ -150,7 +146,8 @@ impl World {
         self.index_of[&node]
     }
 
-    /// Lets the next event happen, unless it is later than `until_us`; an alarm is handed out.
+    /// Lets the next event happen. Returns `None` if there is none until `until_us`, and moves the time there. An alarm
+    /// is returned to the driver, and any other event gives `Some(None)`.
     pub(crate) fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
         while let Some(PeriodicSync { at_us, host, boot, .. }) = self.queue.pop_sync(until_us) {
             if self.is_boot(host, boot) {
@@ -174,7 +171,7 @@ impl World {
         Some(None)
     }
 
-    /// Notes this for the coverage, if a split is under way.
+    /// Notes an event for the coverage, if a split is under way.
     pub(crate) fn split_meets(&mut self, event: SplitEvent) {
         if self.ring.cluster().splits().next().is_some() {
             self.coverage.met.insert(Situation::SplitMeets(event));
@@ -195,7 +192,7 @@ impl World {
         Some(id)
     }
 
-    /// As a running node: a read that needs no step is answered without one.
+    /// Answers a read without a step if the node can, as the server does. True if it was answered.
     fn answer_now(&mut self, host: usize, request: RequestId, command: &Command) -> bool {
         let now = self.hosts[host].clock.now(self.now_us);
         let Host {
@@ -222,14 +219,14 @@ impl World {
         self.hosts[host].disk.current(key, self.class_of(key))
     }
 
-    /// What a host's answers so far let others believe that it holds of a record: what it said was durable; in buffered
-    /// and memory buckets what it applied. Nobody counts on a host that was removed.
+    /// The record that others believe a host to hold, going by its answers: what it has called durable, or in buffered
+    /// and memory buckets what it has applied. `None` for a removed host, on which nobody counts.
     #[must_use]
     pub(crate) fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         self.vouched_for(host, key).filter(|_| !self.is_removed(host))
     }
 
-    /// The same, be it removed or not.
+    /// As [`Self::believed`], but also for a removed host.
     #[must_use]
     pub(crate) fn vouched_for(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         let disk = &self.hosts[host].disk;
@@ -248,7 +245,7 @@ impl World {
         self.kept_for(host, key).map(|(_, record)| record)
     }
 
-    /// The same, with the replica that it is kept for.
+    /// As [`Self::kept`], with the host of the replica that each hint is for.
     pub(crate) fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
         let of_key = hints
@@ -257,14 +254,14 @@ impl World {
         of_key.map(|hint| (self.index_of(hint.0.0), &**hint.1))
     }
 
-    /// True if a host is a replica of a record, or the one that comes or goes.
+    /// True if a host is a replica of a record, or is joining or leaving its replicas.
     #[must_use]
     pub(crate) fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
         self.ring
             .is_replica(self.hosts[host].id, self.ring.partitions().place_of(key))
     }
 
-    /// Where a record's bucket lives.
+    /// Whether a record's bucket is on disk or in memory.
     #[must_use]
     pub(crate) fn class_of(&self, key: &RecordKey) -> StorageClass {
         let bucket = self.catalog.bucket(key.bucket());
@@ -336,18 +333,19 @@ impl World {
         }
     }
 
-    /// A host that has taken a step since it was last handed out here.
+    /// Returns a host that has taken a step since this last returned it.
     pub(crate) fn take_stepped(&mut self) -> Option<usize> {
         let host = self.stepped.checked_ilog2()?;
         self.stepped ^= 1 << host;
         Some(host as usize)
     }
 
+    /// True if a host has not restarted since this boot.
     fn is_boot(&self, host: usize, boot: u32) -> bool {
         self.hosts[host].boot == boot
     }
 
-    /// Hands an input to a node, now or when it goes on.
+    /// Hands an input to a host's node. A paused node gets it when it resumes.
     pub(crate) fn step(&mut self, host: usize, input: Input) {
         if self.hosts[host].is_paused {
             self.hosts[host].inbox.push_back(input);
@@ -367,7 +365,7 @@ impl World {
         }
         let mut out = std::mem::take(&mut self.outbox);
         match input {
-            // As a running node: with what its store has at hand.
+            // As in the server, these inputs may read the store's cache directly.
             Input::Request(request) => node.request(now, *request, disk, &mut out),
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
             Input::Tick => node.tick(now, disk, &mut out),

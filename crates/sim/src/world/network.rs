@@ -22,7 +22,7 @@ pub(crate) struct End {
 pub(crate) struct Network {
     /// How messages travel now; calm once faults have stopped.
     pub plan: NetworkPlan,
-    /// If set, it takes the place of the plan's delays.
+    /// If set, delays follow from the bandwidth instead of the plan.
     pub bandwidth: Option<Bandwidth>,
     ends: Vec<Vec<End>>,
     /// Directed links on which everything is dropped while connections stay up.
@@ -39,7 +39,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Nobody is connected.
+    /// A network in which no hosts are connected yet.
     #[must_use]
     pub(crate) fn new(hosts: usize, plan: NetworkPlan, seed: u64) -> Self {
         Self {

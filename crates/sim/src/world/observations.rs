@@ -12,15 +12,15 @@ use torc_core::protocol::effect::Notice;
 use crate::world::disk::Changed;
 use crate::world::image::Records;
 
-/// Something that those outside a node can see, or that checkers must know.
+/// Something that clients can see, or that checkers must know. A `usize` is the index of a host.
 #[derive(Debug)]
 pub(crate) enum Observation {
     /// A client's request is answered.
     Replied(RequestId, Outcome),
     /// The node that had a client's request is gone.
     HungUp(RequestId),
-    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which
-    /// puts read first.
+    /// A host asks its store to write a record with siblings, as its own or as a hint. This is reported only in runs in
+    /// which puts read first.
     Asked(RecordKey, Arc<Record>),
     /// A record changed in a store.
     Applied(usize, Changed),
@@ -37,7 +37,6 @@ pub(crate) enum Observation {
         before: Records,
         /// Hints that it was believed to keep and has lost, as they were.
         hints: Vec<RecordKey>,
-        /// What it knows of that.
         loss: LossKind,
     },
     /// A node's notice to its operator.
@@ -46,13 +45,13 @@ pub(crate) enum Observation {
     Moved,
 }
 
-/// What a host knows of what it has lost.
+/// Whether a host knows that it has lost something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LossKind {
-    /// It rebuilds, or knows that a record is damaged.
+    /// The host knows: it rebuilds, or has a record that it will find damaged.
     Known,
-    /// Its disk had lied about syncs: of synced buckets it knows nothing.
+    /// Its disk had lied about syncs, so the host does not know what it has lost of synced buckets.
     Lied,
-    /// Its disk is an older copy: it knows nothing until a peer tells it.
+    /// Its disk is an older copy, and the host knows nothing until a peer tells it.
     Replaced,
 }

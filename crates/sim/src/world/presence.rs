@@ -1,4 +1,4 @@
-//! A host's side of presence: what a server keeps for its Redis port.
+//! What a server keeps for its Redis port: the topology, and the replicated registry of each peer's subscriptions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use torc_core::protocol::presence::{Topology, Update};
 
 use crate::world::World;
 
-/// A node's table of presence.
+/// One node's registry of subscriptions, as its peers see it.
 pub(crate) type Table = BTreeMap<Bytes, Bytes>;
 
 /// What a node has reported in its effects.
 #[derive(Debug, Default)]
 pub(crate) struct ClientFacts {
-    /// Where clients are sent.
+    /// The nodes to which clients are redirected.
     pub topology: Arc<Topology>,
-    /// Of its peers.
+    /// The registry of each of its peers.
     pub tables: BTreeMap<NodeId, Table>,
 }
 

@@ -12,12 +12,10 @@ use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 use crate::world::World;
 use crate::world::events::Event;
 
-/// A message in flight, as it is or as bytes.
+/// A message in flight. In some runs it is encoded, to test the codec.
 #[derive(Clone, Debug)]
 pub(crate) enum Parcel {
-    /// As it is.
     Envelope(Box<Envelope>),
-    /// As a frame.
     Frame(Bytes),
 }
 
@@ -88,7 +86,7 @@ impl World {
     }
 }
 
-/// A node of another cluster acknowledges a write.
+/// The acknowledgement that a node of another cluster would send, if the message is a write.
 fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
     let Message::Write(write) = &envelope.message else {

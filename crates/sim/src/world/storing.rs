@@ -14,7 +14,7 @@ use crate::world::disk::SyncMode;
 use crate::world::events::Event;
 use crate::world::observations::Observation;
 
-/// How often a full disk is tried again.
+/// How long a commit waits before it tries a full disk again, in microseconds.
 const FULL_RETRY_US: u64 = 100_000;
 
 impl World {

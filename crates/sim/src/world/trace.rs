@@ -27,7 +27,7 @@ impl Trace {
         }
     }
 
-    /// A step begins.
+    /// Records the input with which a step begins.
     pub(crate) fn input(&mut self, at_us: u64, host: usize, input: &Input) {
         self.steps += 1;
         self.fold(at_us);
@@ -38,7 +38,7 @@ impl Trace {
         }
     }
 
-    /// A step asks for something.
+    /// Records an effect of a step.
     pub(crate) fn effect(&mut self, at_us: u64, host: usize, effect: &Effect) {
         self.fold(digest_of_effect(effect));
         if self.kept.is_some() {
@@ -49,7 +49,7 @@ impl Trace {
         }
     }
 
-    /// Something happens to a node.
+    /// Records something that happens to a host. The hash covers its time and its host, but not its text.
     pub(crate) fn event(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
         self.fold(at_us ^ ((host as u64) << 48));
         if self.kept.is_some() {
@@ -70,7 +70,7 @@ impl Trace {
             .push(format!("{:>12.6} host {host}: {words}", at_us as f64 / 1e6));
     }
 
-    /// Mixes a number in.
+    /// Mixes a number into the hash.
     pub(crate) fn fold(&mut self, word: u64) {
         self.hash = (self.hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(17);
     }

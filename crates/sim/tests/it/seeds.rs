@@ -17,8 +17,8 @@ fn a_repeated_forward_is_run_once() {
     is_clean(9);
 }
 
-/// While a backup's mark held its lock, a split took a revision, and a watch turned the feed on after that one.
-/// The feed so began later than the mark, and the backup lapsed.
+/// While a backup's mark held its lock, a split took a revision, and a watch turned the feed on after that one. The
+/// feed so began later than the mark, and the backup's cursor expired.
 #[test]
 fn a_watch_does_not_turn_the_feed_on_above_a_mark() {
     is_clean(6_700_001_037);
@@ -288,21 +288,22 @@ fn the_first_runs_about_tables_are_clean() {
 }
 
 /// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the
-/// wiped one. The first node believed that it had forgotten something, and gave up its sound member id: the majority
+/// wiped one. The first node believed that it had forgotten something, and gave up its valid member id: the majority
 /// was lost for good.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id() {
     is_clean(RunKind::Consistent.seed(51));
 }
 
-/// The same, but the node restarted before it had settled. The peer then named the node's own last boot as the
-/// forgotten one.
+/// As in the test above, but the wiped node restarted before it had settled. The peer then named the node's own last
+/// boot as the forgotten one.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
     is_clean(RunKind::Consistent.seed(11_007));
 }
 
-/// The same in the cluster group: the wiped node gave up its new member id while another voter was being removed.
+/// A peer with an old memory in the cluster group: the wiped node gave up its new member id while another voter was
+/// being removed.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_voter_from_the_cluster_group() {
     is_clean(RunKind::Access.seed(566));
@@ -394,8 +395,8 @@ fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
     (RunKind::SplitTablesRescue.seed(0)..RunKind::SplitTablesRescue.seed(5)).for_each(is_clean);
 }
 
-/// After a rescue the groups differed in their shared records, a chore went on from another group's cursor, an
-/// index had too many entries or too few, and a dropped table's records stayed.
+/// After a rescue the groups differed in their shared records, a background task went on from another group's cursor,
+/// an index had too many entries or too few, and a dropped table's records stayed.
 #[test]
 fn a_rescue_leaves_schemas_chores_and_indexes_in_line() {
     for seed in [486, 212, 230, 740, 834] {
@@ -421,7 +422,7 @@ fn a_replaced_child_needs_no_shared_records() {
     is_clean(RunKind::SplitTables.seed(138));
 }
 
-/// A group reported its share of a chore before that was committed, and then lost it with its leader.
+/// A group reported its share of a background task before that was committed, and then lost it with its leader.
 #[test]
 fn a_chore_ends_only_once_every_share_is_committed() {
     is_clean(RunKind::SplitTables.seed(263));
@@ -451,7 +452,7 @@ fn a_change_of_a_table_gets_through_among_deliveries() {
     }
 }
 
-/// A whole pool got its stamp at its first split, and the checker took that for a record of a table.
+/// The tables' bucket got its stamp at its first split, and the checker took that for a record of a table.
 #[test]
 fn a_backup_of_tables_needs_no_stamp() {
     is_clean(RunKind::SplitTables.seed(3_406));

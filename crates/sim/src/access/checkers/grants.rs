@@ -1,19 +1,19 @@
-//! Grants: of a batch, exactly those operations are planned that the key's user may do. It reads grants as text, and
-//! shares nothing with the function that decides.
+//! Grants checker: of a batch, exactly those operations are planned that the key's user may do. It reads grants as
+//! text, and shares nothing with the function that decides.
 
 use torc_core::access::{Access, KeyHash};
 use torc_core::model::command::Command;
 
 use crate::checkers::Violation;
 
-/// One operation of a batch. Its key is its place in the batch.
+/// One operation of a batch. Its key is its position in the batch.
 #[derive(Debug)]
 pub(crate) struct Operation {
     pub op: &'static str,
     pub bucket: &'static str,
 }
 
-/// Checks what a node with these users has planned for a batch; `None` if it has refused all of it.
+/// Checks what a node with these users has planned for a batch. `planned` is `None` if it has refused the whole batch.
 pub(crate) fn check(
     access: &Access,
     key: KeyHash,

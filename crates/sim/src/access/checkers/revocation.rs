@@ -19,7 +19,7 @@ pub(crate) struct Revocation {
 }
 
 impl Revocation {
-    /// A new disk begins with what the node knows that admits it.
+    /// Forgets a host's revision. Its new disk begins with that of the node that admits it, which may be older.
     pub(crate) fn on_new_disk(&mut self, host: usize) {
         self.reached.remove(&host);
     }

@@ -14,6 +14,7 @@ use crate::world::handshakes::{Sent, Transport};
 pub(crate) struct Secrecy {
     /// What each boot of each host had applied before the current event.
     known: BTreeMap<(usize, u32), Cluster>,
+    /// The secrets that some node has applied.
     applied: BTreeSet<u64>,
     /// How each secret was first exposed.
     exposed: BTreeMap<u64, String>,

@@ -8,7 +8,8 @@ use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::{Call, CallFate, JOURNAL, Shape};
 use crate::setup::Setup;
 
-/// Judges a call that has just ended.
+/// Checks that a call which has just ended can have reached a majority, and that an answered write is in a committed
+/// entry.
 pub(crate) fn check_majority(call: &Call, raft: &RaftChecker, setup: &Setup) -> Result<(), Violation> {
     if matches!(call.fate, CallFate::Unknown | CallFate::NotApplied) {
         return Ok(());
@@ -29,7 +30,7 @@ pub(crate) fn check_majority(call: &Call, raft: &RaftChecker, setup: &Setup) -> 
     Ok(())
 }
 
-/// Judges a call in the language of Redis that has just ended.
+/// Checks that a read with Redis commands, which has just ended, shows only what is committed.
 pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
     let (CallFate::Ran(position, answers), true) = (&call.fate, call.is_read()) else {
         return Ok(());

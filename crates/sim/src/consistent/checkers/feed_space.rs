@@ -1,5 +1,5 @@
-//! A leader drops records of the feed before their time only if so many of its voters have had a full disk that no
-//! majority had room.
+//! Feed space checker: a leader drops records of the feed before their time only if so many of its voters have had a
+//! full disk that no majority had room.
 
 use std::collections::BTreeMap;
 

@@ -18,19 +18,20 @@ use crate::consistent::views::view;
 use crate::world::World;
 use crate::world::membership::Standing;
 
+/// Follows one Raft group, and keeps its committed log.
 pub(crate) struct RaftChecker {
-    /// Of its records in the store.
+    /// The bucket under which the stores keep the group's records.
     bucket: BucketId,
-    /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
+    /// The index of the last committed entry when a disk was lost or damaged; `None` once the group has recovered.
     pub harmed_at: Option<u64>,
     pub log: Vec<Committed>,
-    /// The records after the last one.
+    /// The records after the last committed entry.
     pub records: Memory,
     /// The voters by the last committed entry that names any, sorted.
     pub voters: Vec<NodeId>,
     /// The index of that entry.
     voters_index: u64,
-    /// By term: host and boot.
+    /// The host and the boot that have led each term.
     leaders: BTreeMap<u64, (usize, u32)>,
     /// What each host has shown last, and in which boot.
     seen: BTreeMap<usize, (u32, MemberView)>,
@@ -69,7 +70,7 @@ impl RaftChecker {
         }
     }
 
-    /// For a group that a split has added to this one's bucket.
+    /// A checker for another group of the same bucket, which a split has added.
     pub(crate) fn sibling(&self, group: GroupId) -> Self {
         Self {
             forgetful: self.forgetful.clone(),
@@ -81,7 +82,7 @@ impl RaftChecker {
         GroupId::of(self.bucket)
     }
 
-    /// A host has lost its disk, or has an older one.
+    /// Notes that a host has lost its disk, or has an older one.
     pub(crate) fn on_loss(&mut self, host: usize, node: NodeId) {
         self.forgetful.push(host);
         self.lost
@@ -169,7 +170,8 @@ impl RaftChecker {
         if index == 1 { self.check_founders(world) } else { Ok(()) }
     }
 
-    /// A split gives keys only to a group that can bear a loss. A bucket's first group has none to lose.
+    /// Checks that the child of a split begins with enough voters to bear a loss. A bucket's first group may have
+    /// fewer, since it has no keys to lose yet.
     fn check_founders(&self, world: &World) -> Result<(), Violation> {
         let mapped = world.ring.cluster().slot_group(self.group());
         let is_child = mapped.is_some_and(|group| group.slots.first > 0);
@@ -243,7 +245,7 @@ impl RaftChecker {
         )
     }
 
-    /// The group can bear the next loss, if it has recovered from the last.
+    /// Notes if the group has recovered from its last loss, and so can bear the next.
     pub(crate) fn tend(&mut self, world: &World) {
         if self.voters.len() >= 3
             && self
@@ -258,12 +260,12 @@ impl RaftChecker {
         self.harmed_at = Some(self.log.len() as u64);
     }
 
-    /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know
-    /// this entry as committed.
+    /// Why the group is not at full strength; `None` if it is. At full strength the voters are the replicas, are caught
+    /// up, and know the entry at `index` as committed.
     pub(crate) fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(self.group())?)?;
-        // Its successor may vote already, but the operator can still call that off.
+        // The successor of a removed replica may vote already, but the operator can still call that move off.
         if let Some(replica) = part.replicas.iter().find(|replica| cluster.was_removed(**replica)) {
             return Some(format!("{replica:?} was removed, and is still a replica"));
         }

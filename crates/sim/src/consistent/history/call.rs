@@ -1,8 +1,8 @@
-//! One operation in the history: a client's job and its outcome.
+//! One call in the history of a consistent bucket: a client's job and its outcome.
 //!
 //! Jobs reveal their order through a list, the journal. A write begins by pushing its number there. A read begins by
 //! asking for the journal's length. A blocking pop moves its element there; elements are negative. So the journal in
-//! the end says which jobs ran, how often and in which order, also those whose answers were lost.
+//! the end says which jobs ran, how often and in which order, even if their answers were lost.
 
 use std::fmt;
 
@@ -16,6 +16,7 @@ pub(crate) const JOURNAL: &str = "journal";
 /// The list on which clients block.
 pub(crate) const QUEUE: &str = "list0";
 
+/// The key that a transaction watches, as its client has read it.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch {
     pub key: String,
@@ -24,6 +25,7 @@ pub(crate) struct Watch {
     pub position: usize,
 }
 
+/// How a call's commands are sent.
 #[derive(Clone, Debug)]
 pub(crate) enum Shape {
     Read,
@@ -33,15 +35,16 @@ pub(crate) enum Shape {
     Watch,
     Pipeline,
     Transaction(Option<Watch>),
-    /// It waits for so many milliseconds.
+    /// A blocking pop, which waits for up to this many milliseconds.
     Pop(u64),
 }
 
+/// How a call has ended, as far as its client knows.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum CallFate {
     Unknown,
     NotApplied,
-    /// The journal's length, and the answers of the orders that ran.
+    /// It ran. These are the journal's length, and the answers of the commands that ran.
     Ran(usize, Vec<Vec<i64>>),
     /// A watched key had changed, or a pop found nothing.
     Nil,
@@ -54,7 +57,7 @@ pub(crate) struct Call {
     pub host: usize,
     pub shape: Shape,
     pub commands: Vec<KeyCommand>,
-    /// A call to the pool has no orders. This describes its request and its answer.
+    /// The request and its answer as text, for calls that have no `commands`, such as those to tables.
     pub about: String,
     pub began_us: u64,
     /// `u64::MAX` while its fate is unknown.
@@ -107,7 +110,7 @@ impl Call {
         job.finish()
     }
 
-    /// Notes the outcome, and hands out the error that has ended the job, if one has.
+    /// Notes the outcome, and returns the error that has ended the job, if one has.
     pub(crate) fn end(&mut self, outcome: &Outcome, now_us: u64) -> Option<String> {
         let mut replies = match outcome {
             Outcome::Replies(replies, _) => replies.decode().expect("replies can be decoded"),

@@ -1,19 +1,19 @@
-//! Linearizability check, the order: the journal must fit what clients saw. An acknowledged write is in it once, at the
-//! position that its answer named; a refused one is not in it; and a call that ended before another began comes before
-//! it.
+//! The first half of the linearizability check: the order in the journal must fit what clients saw. An acknowledged
+//! write is in it once, at the position that its answer named; a refused one is not in it; and a call that ended before
+//! another began comes before it.
 
 use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, CallFate, Shape};
 
-/// The time during which the journal had one length.
+/// One write and the reads that saw it as the latest: the time during which the journal had one length.
 #[derive(Default)]
 pub(crate) struct Turn<'a> {
     /// The call that began the turn, and what it added to the journal. The first turn has none.
     pub write: Option<(&'a Call, i64)>,
     pub reads: Vec<&'a Call>,
-    /// They may have begun after the turn had ended.
+    /// The stale reads that saw this turn. They may have begun after it had ended.
     pub stale_reads: Vec<&'a Call>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// Gives every call that ran its turn.
+/// Checks the order, and returns the turns with every call that ran.
 pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'a>>, Violation> {
     let mut turns = vec![Turn::default()];
     let mut ran = BTreeSet::new();

@@ -10,7 +10,7 @@ use crate::setup::consistent::DRIFT_PPM_MAX;
 /// One command on one key.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyCommand {
-    /// Its words. `K` stands for the key, and `A` and `B` for the numbers.
+    /// The command's words. `K` stands for the key, and `A` and `B` for the numbers.
     pub form: &'static str,
     pub key: String,
     pub numbers: [i64; 2],
@@ -56,7 +56,7 @@ pub(crate) struct KeyType {
     pub writes: &'static [&'static str],
 }
 
-/// `A` is a value, a member, an owner or a token. `B` is a ttl in milliseconds.
+/// All types of key. In their commands, `A` is a value, a member, an owner or a token, and `B` a ttl in milliseconds.
 pub(crate) const KEY_TYPES: [KeyType; 6] = [
     KeyType {
         prefix: "register",
@@ -109,9 +109,9 @@ pub(crate) const KEY_TYPES: [KeyType; 6] = [
 pub(crate) struct KeyState {
     /// The value or the elements; none if the key is absent.
     pub items: Vec<i64>,
-    /// It may expire from this true time on.
+    /// The true time from which on the key may have expired, in microseconds.
     pub expires_us: Option<u64>,
-    /// Of a lock, unless the answer was lost.
+    /// The fencing token of a lock, unless the answer that named it was lost.
     token: Option<i64>,
 }
 

@@ -19,11 +19,11 @@ use crate::consistent::run::workload::Workload;
 use crate::consistent::views::{view, views};
 use crate::world::membership::Standing;
 
-/// By name.
+/// A group's records, by name.
 pub(crate) type Records = BTreeMap<Name, Bytes>;
 
 impl<W: Workload> ConsistentRun<W> {
-    /// Fails with the property `rest` or `expiry` if it is too early.
+    /// Judges the cluster. Fails with the property `rest` or `expiry` if it is too early.
     pub(super) fn judge(&mut self) -> Result<(), Violation> {
         self.world.dial();
         let hosts: Vec<usize> = self.world.standing(Standing::Wanted).collect();
@@ -93,7 +93,7 @@ impl<W: Workload> ConsistentRun<W> {
         .collect()
     }
 
-    /// At rest no split is under way and nothing is locked.
+    /// Checks that no split is under way, and that nothing is locked.
     pub(super) fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
         let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
         match all.find(|view| view.is_filling || view.locks > 0) {
@@ -102,12 +102,13 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Nor has a group a ledger, or records of other slots.
+    /// Checks the same as [`Self::check_unlocked`], and that no group has a prepared or decided transaction, or records
+    /// of another group's slots.
     pub(crate) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
         self.check_unlocked(hosts)?;
         let cluster = self.world.ring.cluster();
         for (group, records) in self.records_at_rest()? {
-            // The pool may have stayed whole.
+            // The tables' bucket may never have been split.
             let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
             let mut names = records.keys();

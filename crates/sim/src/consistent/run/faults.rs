@@ -17,7 +17,7 @@ use crate::world::events::{Alarm, Event};
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 
-/// Recognizes such a moment from a member's view before and after a step.
+/// Recognizes a moment at which a member is vulnerable, from its view before and after a step.
 pub(crate) type Trigger = fn(MemberView, MemberView) -> bool;
 
 const TRIGGERS: [Trigger; 8] = [
@@ -32,7 +32,7 @@ const TRIGGERS: [Trigger; 8] = [
 ];
 
 impl<W: Workload> ConsistentRun<W> {
-    /// The time for the next fault has come.
+    /// Strikes the leader or a random host, or lays an ambush, and schedules the next fault.
     pub(super) fn on_fault(&mut self) {
         if self.world.now_us >= self.world.setup.hostile_us {
             return;
@@ -54,8 +54,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// One host is away for longer than a split waits for it, or than it may serve stale reads: from all groups, from
-    /// one, or from the cluster group, so that its map grows old.
+    /// Takes one host away for longer than a split waits for it, or than it may serve stale reads. It is away from all
+    /// groups, from one, or from the cluster group, so that its map grows old.
     fn begin_absence(&mut self) {
         let (host, now_us) = (self.rng.index(self.world.hosts.len()), self.world.now_us);
         let for_us = self.rng.between(7_000_000, 14_000_000);
@@ -72,7 +72,7 @@ impl<W: Workload> ConsistentRun<W> {
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
     pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
-        // A host that died before the idle hours would be back at once, and run through them.
+        // No fault strikes before the idle hours: its host would be back at once, and run through them.
         if after.is_leading && after.last > before.last && self.world.now_us >= self.idle_until_us {
             self.cut_off_in(group, host);
             self.strike_split(group, host);
@@ -88,8 +88,9 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// A leader that has just logged an entry may lose its group, and nothing else. Until it steps down it still talks
-    /// to other groups and to coordinators, as it would in a cluster so large that they share no nodes.
+    /// Sometimes cuts a leader that has just logged an entry off from its group, and from nothing else. Until it steps
+    /// down it still talks to other groups and to coordinators, as it would in a cluster so large that they share no
+    /// nodes.
     fn cut_off_in(&mut self, group: GroupId, host: usize) {
         let (setup, now_us) = (&self.world.setup, self.world.now_us);
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.group_cuts);
@@ -101,8 +102,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// A split is over soon, so few other faults meet one. These hit a leader that has just logged a step of it, some
-    /// other host, or the cluster group.
+    /// Aims extra faults at a split, which is over too soon to meet many others. They hit a leader that has just logged
+    /// a step of it, some other host, or the cluster group.
     fn strike_split(&mut self, group: GroupId, host: usize) {
         let (setup, now_us) = (&self.world.setup, self.world.now_us);
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.split_strikes);
@@ -142,7 +143,7 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// A host that has dropped its log and still has records may crash.
+    /// Sometimes crashes a host that is removing its replica: it has dropped its log and still has records.
     pub(super) fn interrupt_clearing(&mut self, host: usize) {
         let (setup, disk) = (&self.world.setup, &self.world.hosts[host].disk);
         let is_clearing = disk
@@ -213,7 +214,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Only peers that remember a later boot can tell a node that its disk is old.
+    /// Copies a disk, or restores that copy. It is restored only once all peers remember a later boot, since nothing
+    /// else can tell a node that its disk is old.
     fn restore(&mut self, down_us: u64) {
         let (host, world) = (self.world.setup.restored, &mut self.world);
         let Some(copy) = &world.hosts[host].copy else {

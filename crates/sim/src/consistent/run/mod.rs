@@ -40,20 +40,19 @@ const STEPS_MAX: u64 = 1_000_000;
 pub(crate) struct ConsistentRun<W> {
     pub world: World,
     pub clients: W,
-    /// Of the bucket's first group.
     pub first_group: RaftChecker,
-    /// Of its others.
     other_groups: BTreeMap<GroupId, RaftChecker>,
     feed_space: FeedSpaceChecker,
     faults: Faults,
     operator: Operator,
     pub rng: Rng,
+    /// Faults that are due, and wait for their triggers.
     ambushes: Vec<Trigger>,
     /// See [`GroupPlan::idle_us`].
     idle_until_us: u64,
-    /// The last long absence ends then.
+    /// When the last long absence of a host ends, in microseconds.
     absence_until_us: u64,
-    /// False once a majority is lost: a rescue begins another log.
+    /// False once a majority is lost, since a rescue begins another log.
     pub checks_raft: bool,
 }
 
@@ -106,8 +105,9 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Founds the groups, and lets hours pass in which every other host is down. A group's time stands still there, so
-    /// it goes on from one value or the other, as the next election turns out.
+    /// Founds the groups, and then lets hours pass in which every second host is down and the others are paused. A
+    /// group's time stands still on a host that is down, so afterwards it goes on from one value or the other,
+    /// depending on who is elected.
     fn let_group_times_diverge(&mut self) -> Result<(), Violation> {
         self.run_for(3_000_000)?;
         let idle_us = self.idle_until_us - self.world.now_us;

@@ -18,10 +18,10 @@ use crate::consistent::views::{view, views};
 use crate::coverage::{RescueLoss, Situation, SplitEvent};
 use crate::world::membership::Standing;
 
-/// The nodes have answered an operator's questions after so many microseconds.
+/// The time that the nodes need to answer a poll of their replicas' status, in microseconds.
 const CENSUS_US: u64 = 500_000;
 
-/// What the survivors have.
+/// What the surviving nodes have of the groups' logs.
 pub(crate) struct Remains {
     /// When the first entry was committed that none of them has, in microseconds; `u64::MAX` if there is none.
     pub intact_until_us: u64,
@@ -57,7 +57,7 @@ impl<W: Workload> ConsistentRun<W> {
         let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
         let soonest_us = self.rng.below(hostile_us / 2);
         self.run_for(soonest_us)?;
-        // It misses whole splits, and comes back when the others have gone.
+        // In some runs the survivor is paused: it misses whole splits, and comes back when the others have gone.
         let absence_us = u64::from(self.rng.percent(40)) * self.rng.below(hostile_us / 2);
         if absence_us > 0 {
             self.world.pause(survivor, hostile_us);
@@ -98,7 +98,7 @@ impl<W: Workload> ConsistentRun<W> {
         Ok(())
     }
 
-    /// Ends the faults and the calls too.
+    /// Destroys two hosts, and ends the faults and the calls. Returns what the other hosts have.
     fn lose(&mut self, lost: [usize; 2]) -> Remains {
         (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
         lost.into_iter().for_each(|host| self.world.destroy(host));
@@ -175,8 +175,8 @@ impl<W: Workload> ConsistentRun<W> {
     }
 }
 
-/// True if an entry after so many changes a record that all groups have. What a split copies into a new group does not
-/// count, since a rescue can copy that again.
+/// True if an entry after the first `kept` changes a record that all groups have. What a split copies into a new group
+/// does not count, since a rescue can copy that again.
 fn changes_shared_records(raft: &RaftChecker, kept: usize, mut has_slots: bool) -> bool {
     let mut is_changed = false;
     for (position, Committed { entry, .. }) in raft.log.iter().enumerate() {

@@ -15,7 +15,7 @@ use crate::coverage::{Harm, LeaderStage, Situation, SplitEvent};
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use crate::setup::consistent::HOUR_US;
 
-/// The first bytes of the two kinds of entries in a ledger.
+/// The first byte of the record of a prepared transaction, and below it that of a decided one.
 const PREPARED: u8 = 0;
 const DECIDED: u8 = 1;
 
@@ -29,7 +29,7 @@ fn transactions(raft: &RaftChecker, kind: u8) -> impl Iterator<Item = &Bytes> {
     entries.filter(move |entry| entry[0] == kind)
 }
 
-/// Both kinds of entries go on with the id of their transaction.
+/// The id of a transaction, which follows the first byte of its record.
 fn id_in(entry: &Bytes) -> Option<u64> {
     take_number(&mut &entry[1..])
 }
@@ -71,7 +71,7 @@ impl<W: Workload> ConsistentRun<W> {
         self.world.coverage.met.extend(situations);
     }
 
-    /// Notes what is so just now.
+    /// Notes the situations that the run is in just now.
     pub(super) fn note_situations(&mut self) {
         if self.world.setup.kind.is_split() {
             self.note_split_situations();
@@ -95,7 +95,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Only `RENAME` makes its second key.
+    /// Compares the lease's expiry at its two keys. Only `RENAME` creates the second, so a difference of hours shows a
+    /// rename between groups whose times differ by that.
     fn note_moving_lease(&mut self) {
         let end_ms = |key: &str| {
             let mut heads = self.groups().flat_map(|raft| records_under(raft, HEADS));

@@ -15,13 +15,15 @@ pub(crate) const TRACKER: usize = usize::MAX;
 pub(crate) const WATCHER: usize = usize::MAX - 1;
 pub(crate) const COPIER: usize = usize::MAX - 2;
 
+/// The clients of one kind of run, with the checks of their history.
 pub(crate) trait Workload: Sized {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self;
 
-    /// By number.
+    /// All calls so far, by number.
     fn calls(&self) -> &[Call];
 
-    /// A fault has hit this leader. A write that it can't commit would keep it from answering stale reads.
+    /// Makes clients send only reads to a leader that a fault has hit. A write that it can't commit would keep it from
+    /// answering stale reads.
     fn only_read_at(&mut self, host: Option<usize>);
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World);
@@ -36,9 +38,9 @@ pub(crate) trait Workload: Sized {
 
     fn on_hung_up(&mut self, request: RequestId, raft: &RaftChecker, world: &mut World) -> Result<(), Violation>;
 
-    /// Makes a call, since none has founded the group so far.
+    /// Makes a call that founds the group. The driver needs this if no client's call has done so.
     fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation>;
 
-    /// The group is at rest: writes at each of these hosts, reads everything, and checks the history.
+    /// Judges a bucket at rest: writes at each of these hosts, reads everything, and checks the history.
     fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation>;
 }

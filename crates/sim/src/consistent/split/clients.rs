@@ -26,7 +26,7 @@ use crate::world::events::Alarm;
 
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
-/// More would make the last listing of all keys outlast its job.
+/// With more loose keys, the final listing of all keys would exceed its job's time limit.
 const LOOSE_KEYS_MAX: usize = 200;
 
 /// The list that a client has read last, which its next transaction may watch.
@@ -45,7 +45,7 @@ struct Client {
 }
 
 pub(in crate::consistent) struct ListClients {
-    /// By number.
+    /// All calls so far, by number.
     pub calls: Vec<Call>,
     pub(super) jobs: Vec<Script>,
     /// The numbers of calls without an answer.
@@ -120,7 +120,7 @@ impl ListClients {
         self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends a transaction; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, steps: Vec<Step>, world: &mut World) -> Option<RequestId> {
         self.send_as(host, steps, false, world)
     }
@@ -195,8 +195,8 @@ impl ListClients {
         Ok(())
     }
 
-    /// In a run about flushes, calls about loose keys and flushes take the place of those about leases, which a flush
-    /// would end early. Says too whether the call may be stale.
+    /// Adapts a call to a run about flushes. Calls about loose keys, and flushes, take the place of those about leases,
+    /// which a flush would end early. Also returns whether the call may be stale.
     fn vary(&mut self, client: usize, steps: Vec<Step>, plan: &GroupPlan, lists: u8) -> (Vec<Step>, bool) {
         let has_lease = matches!(steps[0], Step::Lease(..) | Step::Extend(..));
         if !has_lease && self.rng.percent(75) {
@@ -261,8 +261,9 @@ impl Client {
             return Violation::new("watch", format!("its list has changed since it was watched: {call}"));
         }
         if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
-            // WATCH is never stale. A follower knows no locks, so its revision may be above that of a transaction which
-            // has yet to write the list. The list's own revision, as in an `ETag`, holds all the same.
+            // A real WATCH is never stale. A follower knows no locks, so its revision may be above that of a
+            // transaction which has yet to write the list. After a stale read the client so watches from the list's own
+            // revision, as with an `ETag`.
             let revision = match call.shape {
                 Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),
                 _ => answer[1] as u64,
@@ -280,7 +281,7 @@ impl Client {
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
     if world.setup.kind.has_rescue() && error == "Damaged" {
-        // A survivor may lack records. If none does, the last calls find such an error.
+        // A survivor may lack records. If none does, the final calls still report such an error.
         return true;
     }
     let network = &world.setup.network;

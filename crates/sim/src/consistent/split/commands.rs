@@ -10,7 +10,7 @@ use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::setup::consistent::BUCKET;
 use crate::world::World;
 
-/// `None` if nobody listens at that host.
+/// Sends a command; `None` if nobody listens at that host.
 pub(super) fn send(host: usize, command: &str, wait_ms: u64, world: &mut World) -> Option<RequestId> {
     let mut job = JobBuilder::pipeline();
     job.push(Vec::from_iter(command.split(' ')));
@@ -26,7 +26,8 @@ pub(super) fn send(host: usize, command: &str, wait_ms: u64, world: &mut World) 
     world.request(host, Command::Call(call))
 }
 
-/// `None` if it has failed, and a fault may explain that. Without an outcome, its node has died.
+/// The reply in an outcome; `None` if the command has failed and a fault may explain that. There is no outcome if the
+/// node has died.
 pub(super) fn reply_in(outcome: Option<&Outcome>, host: usize, world: &World) -> Result<Option<Reply>, Violation> {
     let reply = match outcome {
         Some(Outcome::Replies(replies, _)) => replies.decode().and_then(|mut replies| replies.pop()),

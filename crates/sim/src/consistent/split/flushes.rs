@@ -13,13 +13,13 @@ use crate::languages::lists::{Script, Step};
 pub(super) struct Flushes<'a> {
     calls: &'a [Call],
     jobs: &'a [Script],
-    /// Those that ran, each with its revision.
+    /// The flushes that ran, each with its revision.
     ran: Vec<(&'a Call, u64)>,
     /// The lowest revision at which the bucket is known to have had a key.
     filled_at: u64,
 }
 
-/// The one number with which a call about a loose key was answered.
+/// The revision with which a call about a loose key was answered.
 fn revision_in(call: &Call) -> Option<u64> {
     let CallFate::Ran(_, answers) = &call.fate else {
         return None;
@@ -65,7 +65,8 @@ impl<'a> Flushes<'a> {
         Ok(())
     }
 
-    /// Backups rely on it: a flush parts the revisions of all groups.
+    /// Checks that a flush separates the revisions of all groups: earlier puts are below it, and later ones above.
+    /// Backups rely on that.
     fn check_put(&self, put: &Call, revision: u64) -> Result<(), Violation> {
         for &(flush, at) in &self.ran {
             let is_too_high = put.ended_us < flush.began_us && revision >= at;
@@ -77,7 +78,7 @@ impl<'a> Flushes<'a> {
         Ok(())
     }
 
-    /// `shown` is the key's revision, or 0 if it was absent.
+    /// Judges a read of a loose key. `shown` is the key's revision, or 0 if it was absent.
     fn check_get(&self, get: &Call, put: &Call, shown: u64) -> Result<(), Violation> {
         let flushes_after = |revision: u64| self.ran.iter().filter(move |(_, at)| *at > revision);
         let problem = match (shown, revision_in(put)) {
@@ -96,7 +97,8 @@ impl<'a> Flushes<'a> {
         problem.map_or(Ok(()), |what| Violation::new("flush", format!("{get}: {what} {put}")))
     }
 
-    /// At revision `until`, which is not below the last flush, the bucket has these loose keys.
+    /// Checks that `left` are the loose keys that the bucket must have at revision `until`, which is not below the last
+    /// flush.
     pub(super) fn check_left(&self, left: &BTreeSet<usize>, until: u64) -> Result<(), Violation> {
         let flushed = self.ran.last().map_or(0, |(_, at)| *at);
         let is_put = |call: &&Call| matches!(self.jobs[call.number].steps[0], Step::Put(_));

@@ -21,6 +21,7 @@ pub(super) type Versions = Vec<Vec<ListEntry>>;
 /// answered before that.
 pub(super) type Applied = Vec<Vec<u64>>;
 
+/// The entries in an answer about a list. They follow the list's number and a revision.
 pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
     let pairs = answer[2..].chunks(2);
     pairs
@@ -31,7 +32,7 @@ pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
         .collect()
 }
 
-/// For a call that has appended to every list.
+/// The lists as a call has seen them that has appended to every one.
 pub(super) fn versions_in(last: &Call) -> Versions {
     let CallFate::Ran(_, answers) = &last.fate else {
         unreachable!("it was answered");
@@ -39,7 +40,7 @@ pub(super) fn versions_in(last: &Call) -> Versions {
     answers.iter().map(|answer| entries_in(answer)).collect()
 }
 
-/// For a history that has been checked.
+/// Works out when each entry had been applied. The history must have passed [`check`].
 pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> Applied {
     let mut applied = Vec::from_iter(versions.iter().map(|entries| vec![u64::MAX; entries.len()]));
     for (call, job) in calls.iter().zip(jobs) {
@@ -95,7 +96,8 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
     }
 }
 
-/// A call comes after the last append that it has seen, and before the next unless it is stale.
+/// Adds the edges of a call's reads: it comes after the last append that it has seen, and before the next unless it is
+/// stale.
 fn add_reads(
     call: &Call,
     job: &Script,
@@ -119,7 +121,7 @@ fn add_reads(
         edges.extend(before.map(|before| (before.call, call.number)));
         let next = next.filter(|_| !matches!(call.shape, Shape::Stale));
         edges.extend(next.map(|next| (call.number, next.call)));
-        // Backups rely on it: the revisions are a serial order too.
+        // The revisions must be a serial order too, since backups rely on that.
         let is_out_of_order =
             |own| before.is_some_and(|it| it.revision >= own) || next.is_some_and(|next| next.revision <= own);
         if revision.is_some_and(is_out_of_order) {
@@ -132,7 +134,8 @@ fn add_reads(
     Ok(())
 }
 
-/// A call that lies on a cycle, or after one. The moments at which calls begin and end are nodes too, in a chain.
+/// Finds a call that lies on a cycle, or after one. Real time enters the graph as a chain of the moments at which calls
+/// begin and end.
 fn find_cycle(calls: &[Call], edges: &BTreeSet<(usize, usize)>) -> Option<usize> {
     let of_call = |call: &Call| [(call.began_us, false, call.number), (call.ended_us, true, call.number)];
     let mut moments = Vec::from_iter(calls.iter().flat_map(of_call));

@@ -6,8 +6,8 @@ use crate::checkers::Violation;
 use crate::consistent::split::history::Versions;
 use crate::languages::lists::{LOOSE_FROM, token_of};
 
-/// Judges the answer to `Step::Keys`: the bucket has the lists, the token of each, loose
-/// keys, and so many others. Gives the numbers of the loose keys.
+/// Judges the answer to `Step::Keys`: the bucket must have the lists, the token of each, loose keys, and `others` more
+/// keys. Returns the numbers of the loose keys.
 pub(super) fn check(answer: &[i64], versions: &Versions, others: usize) -> Result<BTreeSet<usize>, Violation> {
     let (loose, tokens): (BTreeSet<i64>, BTreeSet<i64>) = answer[1..].iter().partition(|key| **key >= LOOSE_FROM);
     let lists = (0..).zip(versions).filter(|(_, entries)| !entries.is_empty());

@@ -1,12 +1,12 @@
-//! Leases, in true time. None ends early, up to clock drift, whichever groups its transactions had. Tokens rise.
-//! Without faults none ends late either.
+//! Lease checker, in true time. No lease ends early by more than the drift of clocks, whichever groups its transactions
+//! had, and tokens rise. Without faults no lease ends late either.
 
 use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, CallFate};
 use crate::languages::lists::{Script, Step};
 use crate::setup::consistent::DRIFT_PPM_MAX;
 
-/// Without faults, a lease is free so many microseconds after its time. Groups' times stand still during handovers.
+/// How late a lease may end without faults, in microseconds. A group's time stands still during a handover.
 const LATE_US_MAX: u64 = 1_000_000;
 
 /// A call that has asked for a lease, or to extend it.
@@ -15,7 +15,7 @@ struct LeaseCall<'a> {
     lease: u8,
     ttl_us: u64,
     is_extension: bool,
-    /// 0 if it was refused.
+    /// The lease's token; 0 if the call was refused.
     token: i64,
 }
 

@@ -120,7 +120,8 @@ impl Workload for ListClients {
 }
 
 impl ListClients {
-    /// False if the request is about lists and leases. Without an outcome, its node has died.
+    /// Hands an outcome to the special clients; it is `None` if the node has died. False if the request is about lists
+    /// and leases.
     fn end_of_others(
         &mut self,
         id: RequestId,
@@ -136,7 +137,7 @@ impl ListClients {
 }
 
 impl ConsistentRun<ListClients> {
-    /// Reads all lists at each host, and gives the number of a call that has then appended to all.
+    /// Reads all lists at each host, and then appends to all in one call. Returns the number of that call.
     fn append_to_all(&mut self, hosts: &[usize]) -> Result<usize, Violation> {
         // In short pages, a read of everything takes more round trips than a job has time for.
         for host in &mut self.world.hosts {
@@ -149,7 +150,8 @@ impl ConsistentRun<ListClients> {
         self.ask(hosts[0], lists.map(Step::Append).collect())
     }
 
-    /// The bucket has the lists, the token of each, the loose keys since the last flush, and so many other keys.
+    /// Checks that the bucket has the lists, the token of each, the loose keys since the last flush, and `others` more
+    /// keys.
     fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
         let keys = self.ask(host, vec![Step::Keys])?;
         let CallFate::Ran(_, answers) = &self.clients.calls[keys].fate else {
@@ -159,7 +161,7 @@ impl ConsistentRun<ListClients> {
         Flushes::new(&self.clients.calls, &self.clients.jobs, versions).check_left(&loose, u64::MAX)
     }
 
-    /// At rest no group has records that a flush has deleted.
+    /// Checks that no group still has records that a flush has deleted.
     fn check_generations(&self) -> Result<(), Violation> {
         let names = self.groups().flat_map(|raft| raft.records.records.keys());
         let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));
@@ -169,7 +171,7 @@ impl ConsistentRun<ListClients> {
         Ok(())
     }
 
-    /// Of the checker's own request; `None` if its node is down.
+    /// Waits for the outcome of the checker's own request; `None` if its node is down.
     fn await_outcome(&mut self) -> Result<Option<Outcome>, Violation> {
         while let Some((_, None)) = self.clients.asked {
             self.run_for(10_000)?;

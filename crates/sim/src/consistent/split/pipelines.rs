@@ -31,7 +31,7 @@ const KEYS_EACH: usize = 6;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// With the number of the write.
+    /// `APPEND` of the number of the write to a key.
     Append(String, u64),
     /// `MSET`, of values that end with the number of the write.
     Set(Vec<(String, String)>),
@@ -42,7 +42,7 @@ enum Step {
 
 struct Pipeline {
     host: usize,
-    /// The steps whose replies are not taken yet, and the job of them.
+    /// The steps whose replies are still missing. `job` has their commands.
     steps: VecDeque<Step>,
     job: Job,
     early: EarlyReplies,
@@ -221,7 +221,7 @@ impl Pipelines {
             job: job.finish(),
             early: EarlyReplies::default(),
             request: None,
-            // With few bytes, some groups end early.
+            // With a small limit on replies, some groups end their part early.
             replies_bytes_max: self.rng.pick(&[64, 512, 1 << 16]),
         };
         self.send_next(client, pipeline, world);
@@ -254,7 +254,7 @@ impl Pipelines {
         }
     }
 
-    /// The writes that are left may have run.
+    /// Ends a pipeline. Its unanswered writes may have run, so their keys become doubtful.
     fn end_pipeline(&mut self, client: usize, pipeline: &Pipeline, world: &mut World) {
         self.doubtful.extend(pipeline.steps.iter().flat_map(Step::written_keys));
         if client != OBSERVER {
@@ -306,7 +306,8 @@ impl Pipelines {
         Ok(())
     }
 
-    /// In the order of the connection, whoever sees a write sees all that its client has sent before.
+    /// Checks what the observer has seen. If pipelines keep the order of their connection, whoever sees a write sees
+    /// all that its client has sent before.
     fn check_moments(&self) -> Result<(), Violation> {
         let numbers_in = |value: &str| BTreeSet::<u64>::from_iter(value.split(',').flat_map(str::parse));
         for moment in self.moments.iter().filter(|_| !self.by_key) {

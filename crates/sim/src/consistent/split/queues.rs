@@ -16,13 +16,13 @@ use crate::setup::Setup;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// Their numbers in alarms. The first is the producer.
+/// The numbers of these clients in alarms. The first is the producer.
 pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;
 pub(super) const QUEUES: [&str; 3] = ["queue0", "queue1", "queue2"];
 const STREAM: u64 = 4_048;
 /// A consumer waits until so many microseconds after the last fault.
 const WAIT_US: u64 = 20_000_000;
-/// The groups serve again so long after it.
+/// The groups serve again this many microseconds after the last fault.
 const RECOVERY_US: u64 = 10_000_000;
 
 pub(super) struct Queues {
@@ -66,7 +66,7 @@ struct Pop {
 }
 
 impl Queues {
-    /// They call in one run of three, if `may_call`.
+    /// Schedules the clients in one run of three, if `may_call`.
     pub(super) fn new(may_call: bool, first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if may_call && rng.percent(33) {
@@ -123,7 +123,7 @@ impl Queues {
         world.schedule(at_us, Event::Outside(Alarm::Client(client, 0)));
     }
 
-    /// False if the request is another client's.
+    /// Judges an outcome. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,
@@ -152,7 +152,7 @@ impl Queues {
         Ok(true)
     }
 
-    /// `left` is what the queues have in the end.
+    /// Judges all pushes and pops. `left` is what the queues have in the end.
     pub(super) fn check(&self, left: &[String], setup: &Setup) -> Result<(), Violation> {
         let (left, mut seen) = (
             Vec::from_iter(left.iter().map(|word| element_in(word))),

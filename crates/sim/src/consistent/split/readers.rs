@@ -25,24 +25,24 @@ use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_046;
-/// Longer than any run.
+/// A retention of the feed that is longer than any run.
 const KEPT_MS: u64 = 3_600_000;
-/// So short that readers often come back just as their next record is deleted.
+/// A retention so short that readers often come back just as their next record is deleted.
 const BRIEFLY_KEPT_MS: u64 = 1_000;
 
 pub(super) struct Readers {
-    /// Each with the time at which it was sent.
+    /// The requests in flight, each with the time at which it was sent.
     requests: BTreeMap<RequestId, (Asked, u64)>,
     rng: Rng,
     kept_ms: u64,
-    /// The last one goes on, unless it has lapsed.
+    /// All watches so far. The last one is still being read, unless it has expired.
     watches: Vec<Watch>,
     has_expired: bool,
     opened: Vec<Opened>,
     checkpoints: Vec<Checkpoint>,
     copy: BackupCopy,
     backups: Vec<Backup>,
-    /// That of the last backup, with its mark.
+    /// The pages and the feed of the last backup, with its mark.
     pub last_copy: Option<(BackupCopy, Mark)>,
 }
 
@@ -65,7 +65,8 @@ struct Opened {
 struct Watch {
     watcher: Watcher,
     from: u64,
-    /// When its last answered mark was sent, and its last read that reached the end of the feed.
+    /// When the last answered request was sent that keeps the feed on. `current_us` is the same for the last read that
+    /// reached the end of the feed.
     marked_us: u64,
     current_us: u64,
     seen: Vec<SeenAppend>,
@@ -129,12 +130,12 @@ impl BackupCopy {
     }
 }
 
-/// In any generation.
+/// True for the name of a key's head, in any generation.
 fn is_head(name: &[u8]) -> bool {
     name[..2] != [0, 0] && name[2] == b'H'
 }
 
-/// The margin is for the drift of clocks.
+/// True if a pause may have exceeded the feed's retention. The margin is for the drift of clocks.
 fn is_beyond(kept_ms: u64, pause_us: u64) -> bool {
     pause_us >= kept_ms * 990
 }
@@ -168,7 +169,7 @@ fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
 }
 
 impl Readers {
-    /// Each calls in one run of three. Runs that restore a backup make one more often.
+    /// Schedules the watcher and the backup, each in one run of three. Runs that restore a backup make one more often.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER] {
@@ -193,7 +194,7 @@ impl Readers {
         }
     }
 
-    /// False if the alarm is another client's.
+    /// Sends a reader's next request. False if the alarm is another client's.
     pub(super) fn send_next(&mut self, reader: usize, world: &mut World) -> bool {
         let kept_ms = self.kept_ms;
         let is_kept = |watch: &Watch| world.now_us < watch.marked_us + kept_ms * 1_000 / 3;
@@ -235,7 +236,7 @@ impl Readers {
         world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
     }
 
-    /// False if the request is another client's. Without an outcome, its node has died.
+    /// Judges an outcome, which is `None` if the node has died. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         request: RequestId,
@@ -285,7 +286,8 @@ impl Readers {
             sent_us,
             answered_us: now_us,
         });
-        // The feed must have all that a watch from a fresh revision needs. A short one may just have lost it.
+        // The feed must have all that a watch from a fresh revision needs. With a short retention, it may just have
+        // dropped that.
         let is_rewound = self.kept_ms == KEPT_MS && self.rng.percent(50);
         let from = checkpoint
             .start_for(revision)
@@ -340,7 +342,7 @@ impl Readers {
                 if let Some(mark) = mark {
                     let done = std::mem::replace(&mut self.copy, BackupCopy::new(now_us, self.kept_ms));
                     self.backups.push(done.restored(mark.clone()));
-                    // A copy that a flush or a write has overtaken is the harder one to load.
+                    // Prefer a backup that a flush or a write has overtaken, since that is harder to restore.
                     if !done.feed.is_empty() || self.last_copy.is_none() {
                         self.last_copy = Some((done, mark));
                     }
@@ -412,7 +414,8 @@ impl Readers {
 
 impl Backup {
     fn check(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
-        // A restore to a date takes the changes up to it, so none may be older than what it depends on.
+        // A restore to a date takes the changes up to that date, so no change may be dated before one that it depends
+        // on.
         let mut pairs = self.dates.iter().zip(self.dates.iter().skip(1));
         if let Some(pair) = pairs.find(|(one, next)| one.0.0 == next.0.0 && one.1 > next.1) {
             return Violation::new("backup", format!("the dates of a list fall: {pair:?}"));

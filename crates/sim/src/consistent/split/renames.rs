@@ -14,7 +14,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// Its number in alarms.
+/// The number of this client in alarms.
 pub(super) const RENAMER: usize = usize::MAX - 7;
 const STREAM: u64 = 4_049;
 
@@ -25,7 +25,8 @@ pub(super) struct Renames {
 }
 
 impl Renames {
-    /// It calls only in runs with faults: each move lets the lease end a little later.
+    /// Schedules the client in some runs with faults. Each rename lets the lease end a little later, which a run
+    /// without faults does not allow.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (mut rng, setup) = (Rng::new(world.setup.seed, STREAM), &world.setup);
         let keeps_leases = !setup.kind.has_rescue() && setup.kind != RunKind::Flushes;
@@ -57,7 +58,8 @@ impl Renames {
         world.schedule(at_us, Event::Outside(Alarm::Client(RENAMER, 0)));
     }
 
-    /// False if the request is another client's. Only a faulty disk may keep `RENAME` from reading the lease.
+    /// Judges an outcome: only a faulty disk may keep `RENAME` from reading the lease. False if the request is another
+    /// client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,

@@ -1,9 +1,9 @@
 //! What a [rescue](crate::consistent::run::rescue) must leave of a split bucket.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
-//! run. Else writes are lost and transactions torn. Each list must still have all that the last group had of it whose
-//! surviving log knows its slot, the keys must be sound, and revisions above all earlier ones. If a survivor lacked
-//! records, the lists that depend on it are excused, and it must be possible to empty the bucket.
+//! run. Otherwise writes are lost and transactions torn. Each list must then keep what the last group had of it whose
+//! surviving log knows its slot, the set of keys must be consistent, and new revisions must be above all earlier ones.
+//! If a survivor lacked records, the lists that depend on it are excused, and it must be possible to empty the bucket.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl ConsistentRun<ListClients> {
         self.check_keys(hosts[0], &versions, 0)
     }
 
-    /// Each list can be read, and is no shorter than in the surviving logs.
+    /// Checks that each list can be read, and is no shorter than in the surviving logs.
     fn check_lengths(&mut self, host: usize, remains: &Remains) -> Result<(), Violation> {
         let sources = self.sources(remains);
         let cluster = self.world.ring.cluster();
@@ -100,7 +100,7 @@ impl ConsistentRun<ListClients> {
             let log = match remains.kept.get(&group) {
                 Some(kept) => Vec::from_iter(kept),
                 None if era.is_some() && era == remains.eras.get(&group).copied() => committed.collect(),
-                // The cluster group has lost its founding, so no survivor was a member.
+                // The cluster group has lost the entry that founded this group, so no survivor was a member of it.
                 None => {
                     is_forgotten |= !raft.log.is_empty();
                     continue;
@@ -157,7 +157,7 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
     (0..lists).filter_map(source).collect()
 }
 
-/// They rise in each list, and the last append's is above all that were seen before, lost or not.
+/// Checks that revisions rise in each list, and that the last append's is above all that were seen before, lost or not.
 fn check_revisions(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
     if let Some(entries) = versions
         .iter()

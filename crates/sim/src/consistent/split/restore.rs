@@ -34,7 +34,8 @@ impl ConsistentRun<ListClients> {
         let until_mark =
             |entries: &Vec<ListEntry>| entries[..entries.partition_point(|it| it.revision <= mark.revision)].into();
         let due: Versions = versions.iter().map(until_mark).collect();
-        // What is wrong here stays so, however long the run waits.
+        // A difference is final, so it must not be reported under a property for which the driver waits and tries
+        // again.
         (self.compare(bucket, hosts, &due, mark.revision))
             .or_else(|found| Violation::new("restore", format!("at revision {}: {}", mark.revision, found.what)))
     }

@@ -16,13 +16,13 @@ use crate::rng::Rng;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// Its number in alarms.
+/// The number of this client in alarms.
 pub(super) const SCANNER: usize = usize::MAX - 3;
 const STREAM: u64 = 4_047;
 
 pub(super) struct Scans {
     rng: Rng,
-    /// With its host.
+    /// The request in flight, with its host.
     request: Option<(RequestId, usize)>,
     cursor: String,
     current: Scan,
@@ -36,7 +36,7 @@ struct Scan {
 }
 
 impl Scans {
-    /// It calls in one run of three.
+    /// Schedules the client, in one run of three.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if rng.percent(33) {
@@ -68,7 +68,7 @@ impl Scans {
         world.schedule(at_us, Event::Outside(Alarm::Client(SCANNER, 0)));
     }
 
-    /// False if the request is another client's.
+    /// Judges an outcome. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,

@@ -1,5 +1,6 @@
-//! Stale reads in a split bucket. One shows no part of a transaction, and misses no append that its group had applied
-//! more than a few seconds before. That it shows a state which the list once had is checked with the history.
+//! Checker of stale reads in a split bucket. A stale read shows no part of a transaction without the rest, and misses
+//! no append that its group had applied more than a few seconds before. `history` checks that it shows a state which
+//! the list once had.
 
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::raft::PATIENCE_MS;
@@ -12,11 +13,11 @@ use crate::faults::SLOW_PEER_US_MAX;
 use crate::setup::{FaultKind, Setup};
 use crate::world::World;
 
-/// For the drift of clocks, late turns, and the time until a follower is told.
+/// A margin for the drift of clocks, late turns, and the time until a follower is told, in microseconds.
 const SLACK_US: u64 = 300_000;
 
-/// A follower serves for a while after a leader's message. That may have been on its way for long, and its sender may
-/// have lost its majority as long before as a leader waits until it steps down.
+/// How old a stale read may be. A follower serves for a while after a leader's message. That message may have been in
+/// flight for long, and its sender may have been without a majority for as long as a leader waits before it steps down.
 fn staleness_us_max(setup: &Setup) -> u64 {
     let network = &setup.network;
     let tail_us = u64::from(network.tail > 0) * network.tail_us_max;

@@ -30,11 +30,11 @@ const STREAM: u64 = 4_060;
 
 pub(super) struct Tracker {
     rng: Rng,
-    /// By the first slot of their groups.
+    /// The cursor of each group, by the group's first slot.
     cursors: BTreeMap<u16, ChangeCursor>,
-    /// Each with that slot, and the time at which it was sent.
+    /// The requests in flight, each with its group's first slot and the time at which it was sent.
     requests: BTreeMap<RequestId, (u16, u64)>,
-    /// In the order in which they came.
+    /// All answers, in the order in which they came.
     answers: Vec<Answer>,
 }
 
@@ -42,12 +42,12 @@ struct Answer {
     slots: SlotRange,
     sent_us: u64,
     answered_us: u64,
-    /// `None` for any.
+    /// The changed keys; `None` if any key may have changed.
     keys: Option<Vec<Bytes>>,
 }
 
 impl Tracker {
-    /// It calls in half of the runs about flushes.
+    /// Schedules the tracker, in half of the runs about flushes.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if world.setup.kind == RunKind::Flushes && rng.percent(50) {
@@ -86,7 +86,7 @@ impl Tracker {
         world.schedule(at_us, Event::Outside(Alarm::Client(TRACKER, first.into())));
     }
 
-    /// False if the request is another client's. Without an outcome, its node has died.
+    /// Notes an outcome, which is `None` if the node has died. False if the request is another client's.
     pub(super) fn end(&mut self, id: RequestId, outcome: Option<&Outcome>, world: &mut World) -> bool {
         let Some((first, sent_us)) = self.requests.remove(&id) else {
             return false;
@@ -115,7 +115,8 @@ impl Tracker {
         true
     }
 
-    /// A change is told after its call has begun, and at the latest to whoever asks once its group has applied it.
+    /// Checks that each change is reported after its call has begun, and at the latest to the first request that is
+    /// sent once its group has applied it.
     pub(super) fn check(
         &self,
         calls: &[Call],

@@ -1,5 +1,5 @@
-//! The feed is turned on while the pool is empty. In the end it is read as by a later backup, and must give the records
-//! of all tables.
+//! Backup checker for split tables. The feed is turned on while there are no tables. In the end it is read as by an
+//! incremental backup, and must give the records of all tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::checkers::Violation;
 use crate::consistent::run::ConsistentRun;
 use crate::consistent::split_tables::SplitTableClients;
 
-/// Longer than any run.
+/// A retention of the feed that is longer than any run.
 pub(super) const KEPT_MS: u64 = 3_600_000;
 
 impl ConsistentRun<SplitTableClients> {

@@ -1,4 +1,4 @@
-//! The clients of a split pool. Each has one request in flight, and repeats it as an SDK does, at any node.
+//! The clients of split tables. Each has one request in flight, and repeats it as an SDK does, at any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,23 +22,25 @@ use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_050;
-/// The server gives a change of a table longer, which would hide that one is aborted again and again.
+/// The timeout of all requests. The server gives a change of a table longer, which would hide that one is aborted again
+/// and again.
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
 pub(crate) struct SplitTableClients {
-    /// Only for the trace.
+    /// The calls, which are kept only for the trace.
     pub(super) calls: Vec<Call>,
     /// The checker's own request, and its answer once it has ended.
     pub(super) asked: Option<(RequestId, Option<Option<Replies>>)>,
-    /// The revision from which on the feed is on. Nobody writes before that.
+    /// The revision at which the feed was turned on. Nobody writes before that.
     pub(super) first_mark: Option<u64>,
     /// When each request that has succeeded was answered.
     done_us: BTreeMap<u64, u64>,
-    /// By number, each with whether it has succeeded; `None` if that is not known.
+    /// All requests by number, each with whether it has succeeded; `None` if that is not known.
     requests: Vec<(Request, Option<bool>)>,
     /// The request that each client is at, and its attempts so far.
     current: BTreeMap<usize, (usize, u32)>,
+    /// The requests in flight, each with its client and the number of its call.
     open: BTreeMap<RequestId, (usize, usize)>,
     /// The steady items that were written before anybody asked for the index.
     older_than_index: BTreeSet<u64>,
@@ -91,7 +93,7 @@ impl SplitTableClients {
         }
     }
 
-    /// The index comes late, so that it has items to backfill.
+    /// Draws a request, and returns its number. The index is added only once there are items to backfill.
     fn draw(&mut self, world: &World) -> usize {
         let has_table = (self.requests.iter()).any(|it| matches!(it, (Request::Create, Some(_))));
         let request = match Request::draw(3 * world.setup.load.keys as u64, &mut self.rng) {
@@ -109,7 +111,7 @@ impl SplitTableClients {
         world.schedule(at_us, Event::Outside(Alarm::Client(client, 0)));
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends a job; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, job: Job, about: String, world: &mut World) -> Option<RequestId> {
         let options = Options {
             timeout_ms: Some(TIMEOUT_MS),
@@ -131,7 +133,7 @@ impl SplitTableClients {
         Some(request)
     }
 
-    /// Without an outcome, its node has died.
+    /// Judges an outcome, which is `None` if the node has died.
     pub(super) fn end(
         &mut self,
         request: RequestId,
@@ -167,13 +169,14 @@ impl SplitTableClients {
                 Violation::new("availability", format!("no fault explains {call}"))
             };
         };
-        // An answer that gets lost has the request repeated.
+        // Some answers are lost on their way, so that the request is repeated.
         if self.rng.percent(10) {
             return Ok(());
         }
         let (number, attempts) = self.current.remove(&client).expect("it has a request");
         let (is_done, (request, known)) = (answer.get("__type").is_none(), &mut self.requests[number]);
-        // An attempt that finds no table has another record than one that does.
+        // A failed retry proves nothing: an attempt that finds no table is remembered in another record than one that
+        // does.
         *known = (is_done || attempts == 1 || matches!(request, Request::Create)).then_some(is_done);
         self.done_us.extend(is_done.then_some((number as u64, world.now_us)));
         let older = &mut self.older_than_index;
@@ -199,7 +202,8 @@ impl SplitTableClients {
         Ok(())
     }
 
-    /// An append is in all its items once, or in none. With a time, only those count that had succeeded before it.
+    /// Checks that each append is in all its items once, or in none. With `until_us`, only the appends count that had
+    /// succeeded before then.
     pub(super) fn check_items(&self, items: &Items, until_us: Option<u64>) -> Result<(), Violation> {
         for (number, (request, is_done)) in (0..).zip(&self.requests) {
             let Request::Append(keys, _) = request else { continue };

@@ -1,6 +1,6 @@
-//! Simulation of a pool that is split as it grows. Clients append to items, alone and in transactions, write items that
-//! have expired, and add and drop an index and a second table. In the end the items are checked against the clients'
-//! answers, and index, counts, stream and feed against the items.
+//! Simulation of a bucket of tables that is split as it grows. Clients append to items, alone and in transactions,
+//! write items that have expired, and add and drop an index and a second table. In the end the items are checked
+//! against the clients' answers, and index, counts, stream and feed against the items.
 
 mod backup;
 mod clients;
@@ -28,7 +28,7 @@ use crate::world::World;
 
 pub(super) use self::clients::SplitTableClients;
 
-/// By key.
+/// Items by their keys.
 type Items = BTreeMap<u64, Value>;
 
 impl Workload for SplitTableClients {
@@ -89,7 +89,8 @@ impl Workload for SplitTableClients {
 }
 
 impl ConsistentRun<SplitTableClients> {
-    /// The items of the table, once it has its index, its expired items are gone, and the other table is too.
+    /// Gives the table its index and its expiry, drops the other table, and returns the items. Fails while an expired
+    /// item or a background task is left.
     fn settled_items(&mut self, host: usize) -> Result<Items, Violation> {
         for request in [Request::Create, Request::AddIndex, Request::Expire, Request::DropOther] {
             self.request(host, &request)?;
@@ -103,7 +104,7 @@ impl ConsistentRun<SplitTableClients> {
         Ok(items)
     }
 
-    /// Gives the entries of the index.
+    /// Compares the index with the items, and returns its entries.
     fn check_index(&mut self, host: usize, items: &Items) -> Result<Items, Violation> {
         let indexed = items.iter().filter(|(_, item)| item.get("g").is_some());
         let due = Items::from_iter(indexed.map(|(key, item)| (*key, item.clone())));
@@ -114,7 +115,7 @@ impl ConsistentRun<SplitTableClients> {
         Ok(entries)
     }
 
-    /// All groups should have the same schemas and settings.
+    /// Describes a difference between the schemas and settings of two groups, which should all have the same.
     fn difference_in_shared_records(&self) -> Result<Option<String>, Violation> {
         let mut groups = self.records_at_rest()?;
         (groups.iter_mut()).for_each(|(_, records)| records.retain(|name, _| home_of(name) == Home::Everywhere));
@@ -122,12 +123,13 @@ impl ConsistentRun<SplitTableClients> {
         Ok(pair.map(|pair| format!("two groups differ in what all should have: {pair:?}")))
     }
 
-    /// After a rescue the records are read from disks, which get the checker's own requests a little later.
+    /// Waits for the disks after a rescue. The records are read from disks then, which get the checker's own writes a
+    /// little later.
     fn await_disks(&mut self) -> Result<(), Violation> {
         self.run_for(u64::from(!self.checks_raft) * 1_000_000)
     }
 
-    /// Makes one that is no part of the history.
+    /// Makes a request that is no part of the history.
     fn request(&mut self, host: usize, request: &Request) -> Result<Value, Violation> {
         let (operation, body) = request.json(u32::MAX.into());
         self.ask(host, operation, body)
@@ -146,7 +148,7 @@ impl ConsistentRun<SplitTableClients> {
         }
     }
 
-    /// The answer may be an error of the client's.
+    /// Runs an operation, and returns its answer, which may be a client error.
     fn ask(&mut self, host: usize, operation: &str, body: Value) -> Result<Value, Violation> {
         let replies = self.call(host, job_of(operation, &body, None), format!("{operation} {body}"))?;
         answer_in(&replies).map_or_else(|| Violation::new("rest", format!("{operation} gets {replies:?}")), Ok)
@@ -173,7 +175,7 @@ impl ConsistentRun<SplitTableClients> {
         }
     }
 
-    /// At rest there is no chore and no queue, and all records belong to the table or its index.
+    /// Checks that no background task and no queue is left, and that all records belong to the table or its index.
     fn check_background_tasks(&self) -> Result<(), Violation> {
         let groups = self.records_at_rest()?;
         let first = groups.iter().take(1).flat_map(|(_, records)| records.keys());

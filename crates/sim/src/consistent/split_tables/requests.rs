@@ -10,14 +10,14 @@ use crate::world::clock::EPOCH_MS;
 pub(super) const TABLE: &str = "main";
 pub(super) const INDEX: &str = "index";
 const OTHER: &str = "other";
-/// Items with lower keys are appended to. Those from this one on never change, and have the `g` 0.
+/// The first key of the steady items, which never change and whose `g` is 0. Items with lower keys are appended to.
 pub(super) const STEADY_FROM: u64 = 100;
 /// Items from this key on have expired when they are written.
 pub(super) const EXPIRED_FROM: u64 = 1_000;
 
 #[derive(Clone, Debug)]
 pub(super) enum Request {
-    /// Adds its number to the list `log` of these items, and sets `g` or removes it.
+    /// Appends the request's number to the list `log` of these items, and sets `g` or removes it.
     Append(Vec<u64>, Option<u64>),
     /// Puts items from this key on.
     Fill(u64),
@@ -154,7 +154,7 @@ impl Request {
     }
 }
 
-/// `attempt` has the numbers of the request and of the attempt.
+/// Plans an operation as the server's port does. `attempt` has the numbers of the request and of the attempt.
 pub(super) fn job_of(operation: &str, body: &Value, attempt: Option<(usize, u32)>) -> Job {
     let text = body.to_string();
     let caller = Caller {
@@ -174,7 +174,7 @@ pub(super) fn job_of(operation: &str, body: &Value, attempt: Option<(usize, u32)
     }
 }
 
-/// `None` if an SDK would try again.
+/// The body of a response; `None` for a server error, after which an SDK would try again.
 pub(super) fn answer_in(replies: &Replies) -> Option<Value> {
     let response = Some(Response::of(replies)).filter(|response| response.status < 500)?;
     Some(serde_json::from_slice(&response.body).expect("it is JSON"))

@@ -1,5 +1,5 @@
-//! Reads a stream as a client does that minds the order of shards: a child only once its parent has ended. Every record
-//! must continue the last one of its item, and together they give the table.
+//! Stream checker for split tables. It reads a child shard only once its parent has ended, as a careful client does.
+//! Every record must continue the last one of its item, and together they must give the table.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -36,9 +36,9 @@ pub(super) struct Invocation {
 #[derive(Clone)]
 pub(super) struct Attempt {
     pub invocation: usize,
-    /// From 1 on.
+    /// The number of the attempt, from 1 on.
     pub number: u32,
-    /// `None` while it is unknown, and if the pool could not serve.
+    /// `None` while it is unknown, and after a server error.
     pub answer: Option<Answer>,
 }
 
@@ -46,13 +46,14 @@ pub(super) struct Attempt {
 struct Client {
     /// The attempt that it waits for, or will repeat.
     attempt: Option<Attempt>,
+    /// The request that follows from its last answer, such as the next page of a query.
     sequel: Option<Request>,
 }
 
 pub(crate) struct TableClients {
     /// The attempts that have reached a node.
     pub(super) calls: Vec<Call>,
-    /// For each call.
+    /// The attempt behind each call.
     pub(super) attempts: Vec<Attempt>,
     pub(super) invocations: Vec<Invocation>,
     /// The numbers of calls without an answer.
@@ -64,7 +65,7 @@ pub(crate) struct TableClients {
     closed_loop: ClosedLoop<()>,
     draw: Draw,
     rng: Rng,
-    /// As with the setting `dynamodb.stale_reads`.
+    /// Reads that need not be consistent may go to followers, as with the setting `dynamodb.stale_reads`.
     has_stale_reads: bool,
     /// Attempts that are held up, and answers that are lost, in percent.
     mishaps: u64,
@@ -143,7 +144,7 @@ impl TableClients {
         }
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends an attempt; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, attempt: Attempt, world: &mut World) -> Option<RequestId> {
         let (number, invocation) = (self.calls.len(), &self.invocations[attempt.invocation]);
         let planned = invocation.plan(&attempt);
@@ -173,7 +174,7 @@ impl TableClients {
         Some(id)
     }
 
-    /// Answers the number of the call that has ended.
+    /// Judges an outcome, and returns the number of the call that has ended.
     pub(super) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<usize, Violation> {
         let number = self.open.remove(&request).expect("only these clients ask");
         let call = &mut self.calls[number];
@@ -228,7 +229,7 @@ impl Invocation {
         self.has_id || self.request.has_token()
     }
 
-    /// What the port does with an attempt.
+    /// Plans an attempt as the server's port does.
     fn plan(&self, attempt: &Attempt) -> torc_dynamodb::Call {
         let (name, json) = self.request.json();
         let (body, id) = (json.to_string().into_bytes(), attempt.invocation.to_be_bytes());

@@ -10,7 +10,7 @@ use crate::setup::Setup;
 use crate::setup::consistent::GroupPlan;
 
 const STREAM: u64 = 51;
-/// Of a table, and of its global index.
+/// The number of partition keys of a table, and of its global index.
 pub(super) const PARTITIONS: i64 = 2;
 const SORT_KEYS: i64 = 8;
 
@@ -38,7 +38,8 @@ impl Draw {
         }
     }
 
-    /// A client creates a table that it has missed, fills one that it has created, and pages through a query.
+    /// The request that follows from an answer. A client creates a table that it has missed, fills one that it has
+    /// created, and pages through a query.
     pub(super) fn sequel(&mut self, last: &Request, answer: &Answer) -> Option<Request> {
         match last {
             _ if *answer == Answer::error(NOT_FOUND) => Some(Request::Create {
@@ -54,7 +55,7 @@ impl Draw {
         }
     }
 
-    /// `token` is unique in the run.
+    /// Draws a request. `token` is unique in the run.
     pub(super) fn request(&mut self, token: usize) -> Request {
         let table = self.rng.pick(&TABLES);
         if self.rng.percent(self.reads) {
@@ -120,7 +121,7 @@ impl Draw {
         }
     }
 
-    /// Each once.
+    /// Draws up to four different keys.
     fn keys(&mut self) -> Vec<Key> {
         let mut keys = Vec::new();
         for _ in 0..self.rng.between(2, 4) {
@@ -134,7 +135,7 @@ impl Draw {
 
     fn value(&mut self) -> i64 {
         self.last_value += 1;
-        // Both signs, so that new entries fall at either end of an index.
+        // Values have both signs, so that new entries fall at either end of an index.
         self.last_value * self.rng.pick(&[-1, 1])
     }
 

@@ -1,5 +1,5 @@
-//! Simulation of the pool. Clients send DynamoDB's JSON, and create, fill, index and drop two tables, under the faults
-//! and checkers of any consistent bucket. Their first call creates the pool.
+//! Simulation of the tables' bucket, with one group. Clients send DynamoDB's JSON, and create, fill, index and drop two
+//! tables, under the faults and checkers of any consistent bucket. Their first call creates the bucket.
 
 mod clients;
 mod draw;
@@ -74,7 +74,7 @@ impl Workload for TableClients {
         .map(drop)
     }
 
-    /// Both tables are there in the end, and each with its global index.
+    /// Creates both tables and their global indexes if they are missing, reads everything, and replays the history.
     fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         for (&host, table) in hosts.iter().flat_map(|host| TABLES.map(|table| (host, table))) {
             run.ask(

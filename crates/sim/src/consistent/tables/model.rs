@@ -22,7 +22,7 @@ struct Table {
     may_be_backfilling: bool,
 }
 
-/// An error is the type of one.
+/// An error is the name of DynamoDB's exception.
 type Result<T> = std::result::Result<T, &'static str>;
 
 impl Model {
@@ -49,7 +49,7 @@ impl Model {
                 .is_some_and(|table| table.may_be_backfilling)
     }
 
-    /// A read has been answered from this source.
+    /// Notes that a read of this source was answered, which shows that its backfill is over.
     pub(super) fn on_served(&mut self, source: &Source) {
         if let Some(table) = self.tables.get_mut(source.table) {
             table.may_be_backfilling &= source.index != Index::Global;
@@ -102,7 +102,7 @@ impl Model {
         }))
     }
 
-    /// Answers the old item.
+    /// Applies a write, and returns the old item.
     fn apply(&mut self, &Write { key, action, .. }: &Write) -> Result<Option<Item>> {
         let items = &mut self.table(key.table)?.items;
         let old = items.remove(&(key.p, key.s));

@@ -1,8 +1,9 @@
-//! Linearizability check for tables, the values: replayed in the journal's order, every answer must match the model's.
-//! The attempts of one request take effect once, and none does after the SDK was told that it had failed.
+//! The second half of the linearizability check for tables: replayed in the journal's order, every answer must match
+//! the model's. The attempts of one request take effect once, and none does after the SDK was told that it had failed.
 //!
-//! One bound marks where that guarantee ends. The reply to a request on one table is stored beside its first item, so
-//! attempts that find the table and attempts that don't have different records. A token has no such bound.
+//! That guarantee has one limit. The reply to a request on one table is stored beside its first item, so attempts that
+//! find the table and attempts that don't are remembered in different records. A request with a token has no such
+//! limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +46,8 @@ impl Retries {
     }
 }
 
-/// `attempts` are in the order of the calls. Each that ran has its answer, unless it met a full disk.
+/// Replays all turns. `attempts` are in the order of the calls. Each that ran has its answer, unless it met a full
+/// disk.
 pub(super) fn check(turns: &[Turn], attempts: &[Attempt], invocations: &[Invocation]) -> Result<(), Violation> {
     let mut model = Model::default();
     let mut retries = Retries::default();

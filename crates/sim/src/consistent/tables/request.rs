@@ -97,9 +97,9 @@ pub(super) enum Request {
 /// What the checkers compare of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Answer {
-    /// Its type, and for a transaction the code of each action.
+    /// The type of the error, and for a transaction the code of each action. Empty after a success.
     pub error: Vec<String>,
-    /// An absent one is empty, where its position matters.
+    /// The items. Where their position matters, an absent item is an empty one.
     pub items: Vec<Item>,
     pub last_key: Option<Item>,
 }
@@ -158,7 +158,7 @@ impl Source {
 }
 
 impl Write {
-    /// With the name of its action in a transaction.
+    /// The write as JSON, with the name that its action has in a transaction.
     fn json(self) -> (&'static str, Value) {
         let (mut json, mut values) = (self.key.json(), Item::new());
         let verb = match self.action {

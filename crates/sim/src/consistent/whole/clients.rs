@@ -31,7 +31,7 @@ struct Client {
 }
 
 pub(crate) struct WholeBucketClients {
-    /// By number.
+    /// All calls so far, by number.
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
@@ -87,7 +87,7 @@ impl WholeBucketClients {
         self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends a call; `None` if nobody listens at that host.
     pub(crate) fn send(
         &mut self,
         host: usize,

@@ -63,7 +63,7 @@ impl Backup {
 }
 
 impl Readers {
-    /// They call in one run of four.
+    /// Schedules the watcher and the backup, in one run of four.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER].repeat(rng.percent(25).into()) {
@@ -110,7 +110,7 @@ impl Readers {
         world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
     }
 
-    /// False if the request is another client's. Without an outcome, its node has died.
+    /// Judges an outcome, which is `None` if the node has died. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         request: RequestId,
@@ -179,7 +179,8 @@ impl Readers {
 }
 
 impl Watch {
-    /// Sometimes its client connects anew, with the last or an earlier revision that it was given.
+    /// The watcher's next read. Sometimes it connects anew first, from the last or an earlier revision that it was
+    /// given.
     fn next_job(&mut self, rng: &mut Rng) -> Job {
         if rng.percent(30) {
             self.seen.truncate(self.seen.len().saturating_sub(rng.index(3)));
@@ -232,7 +233,8 @@ impl Watch {
 }
 
 impl Backup {
-    /// The revision that it comes to, and its records. Each batch may arrive once more, at any later time.
+    /// Restores the backup, and returns its revision and its records. Each batch may arrive once more, at any later
+    /// time.
     fn restored(&self, mut loader: Loader, last: &Mark, rng: &mut Rng) -> (u64, BTreeMap<Name, Bytes>) {
         (self.pages.iter()).for_each(|(name, value)| loader.push(name, Some(value)));
         let mut batches = Vec::from_iter(loader.take());
@@ -254,7 +256,8 @@ impl Backup {
     }
 }
 
-/// The log shows the bucket only between entries, so a mark within one is not judged.
+/// Compares a restored backup with the log. That shows the bucket only between entries, so a mark within an entry is
+/// not judged.
 fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftChecker) -> Result<(), Violation> {
     let (mut original, mut reached) = (BTreeMap::new(), 0);
     for (revision, writes) in entries(raft, 0).take_while(|(revision, _)| *revision <= Some(*mark)) {
@@ -271,7 +274,8 @@ fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftCh
     Ok(())
 }
 
-/// The writes of the committed entries after so many, each with its last revision if it has changed the root.
+/// The writes of each committed entry after the first `skipped`, with the entry's last revision if it has changed the
+/// root record.
 fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u64>, Vec<Write>)> {
     raft.log[skipped..].iter().map(|Committed { entry, .. }| {
         let mut writes = Vec::new();
@@ -284,7 +288,7 @@ fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u
     })
 }
 
-/// In the root it follows version and salt.
+/// The revision in a record, if that is the root. It follows the version and the salt there.
 fn revision_in(name: &[u8], record: &Bytes) -> Option<u64> {
     let mut reader = name.starts_with(b"\0\0R").then(|| Reader::after(record, 1))?;
     reader.number().and(reader.number())

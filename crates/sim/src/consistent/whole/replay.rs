@@ -1,5 +1,5 @@
-//! Linearizability check, the values: replayed in the journal's order, every answer must match the model's. So no lock
-//! has two holders in real time, and an expired key never reappears.
+//! The second half of the linearizability check: replayed in the journal's order, every answer must match the model's.
+//! So no lock has two holders in real time, and an expired key never reappears.
 //!
 //! A key may be in several states: its ttl may have ended, and a pipeline whose answer was lost may have ended early.
 
@@ -20,7 +20,7 @@ struct Replay {
 
 /// Replays all turns. The last calls must have read every key, after all ttls.
 pub(crate) fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
-    // Each turn had begun by then.
+    // For each turn, a time by which it had certainly begun.
     let mut begun_us = vec![u64::MAX; turns.len() + 1];
     for (position, turn) in turns.iter().enumerate().rev() {
         begun_us[position] = turn
@@ -129,7 +129,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The states in which an order that ran by `by_us` and gave this answer may have left its key.
+    /// The states in which a command may have left its key, if it ran by `by_us` and gave this answer.
     fn after(
         &self,
         call: &Call,

@@ -31,7 +31,7 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// It calls in one run of five.
+    /// Schedules the tracker, in one run of five.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if rng.percent(20) {

@@ -26,7 +26,7 @@ impl Disk {
         log.entries.get(index.checked_sub(log.start + 1)? as usize)
     }
 
-    /// An entry of a group's log, once all that was asked for is done.
+    /// An entry of a group's log, as it will be once all queued commits are done.
     #[must_use]
     pub(crate) fn asked_entry(&self, group: GroupId, index: u64) -> Option<&Bytes> {
         for entry in self.log.iter().chain(self.asked.iter().map(|asked| &asked.entry)).rev() {

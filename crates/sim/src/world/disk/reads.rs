@@ -101,7 +101,7 @@ impl Disk {
         self.damaged.contains(key) || (self.is_corrupt(key) && !self.applied.contains_key(key))
     }
 
-    /// A part of a scrub: so many bytes' worth of records in their order.
+    /// Scrubs the next `bytes_max` bytes of records, in the order of their names.
     fn scrub(&self, from: &[u8], bytes_max: u64) -> Scrubbed {
         if let Some(all) = self.file_bytes {
             let start = from.try_into().map_or(0, u64::from_be_bytes);
