@@ -36,7 +36,7 @@ pub enum Situation {
     /// A watch gets changes after a pause of nearly the feed's retention, or more.
     WatchResumesAtEdge,
     /// A watch pauses for longer than the feed's retention, and is told that its cursor has expired.
-    WatchLapses,
+    WatchExpires,
     /// A run with a rescue is judged, and its survivors lacked this much.
     RescueLoses(RescueLoss),
     /// A rescue needs the copy that a parent has kept.
@@ -200,7 +200,7 @@ impl Situation {
             Self::LeaseEndsWhilePrepared,
             Self::WatchMeetsPrepared,
             Self::WatchResumesAtEdge,
-            Self::WatchLapses,
+            Self::WatchExpires,
         ])
         .collect()
     }

@@ -53,7 +53,7 @@ impl PlannedCluster {
 
     fn say(&mut self, command: Command) {
         let index = self.cluster.epoch() + 1;
-        self.cluster.apply(index, command).expect("a sound command");
+        self.cluster.apply(index, command).expect("a valid command");
     }
 
     fn join(&mut self, count: u32) {

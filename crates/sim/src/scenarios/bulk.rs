@@ -22,7 +22,7 @@ const FLOOR_REQUESTS: usize = 100;
 const THINK_MS: u64 = 10;
 
 /// An import, and a client that writes one key after the other.
-struct Stage {
+struct ImportLoad {
     fixture: Fixture,
     importer: usize,
     record: Record,
@@ -43,27 +43,27 @@ struct Second {
 
 /// A replica's thread is busy. The importing node sees neither that nor the client.
 pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
-    let mut stage = Stage::new(seed, OUTSIDER);
-    stage.is_jammed = true;
-    stage.pass_seconds(2, Some(A));
-    let beside = stage.pass_seconds(1, Some(A)).imports;
+    let mut load = ImportLoad::new(seed, OUTSIDER);
+    load.is_jammed = true;
+    load.pass_seconds(2, Some(A));
+    let beside = load.pass_seconds(1, Some(A)).imports;
     assert!(
         (FLOOR_REQUESTS / 2..FLOOR_REQUESTS * 3 / 2).contains(&beside),
         "{beside} requests a second beside a client that waits"
     );
     // The last of the requests in flight would wait for longer than this timeout, and must not fail for that.
-    stage.timeout_ms = Some(100);
-    stage.pass_seconds(1, Some(A));
-    stage.timeout_ms = None;
-    let alone = stage.pass_seconds(2, None).imports;
+    load.timeout_ms = Some(100);
+    load.pass_seconds(1, Some(A));
+    load.timeout_ms = None;
+    let alone = load.pass_seconds(2, None).imports;
     assert!(alone > 3 * FLOOR_REQUESTS, "{alone} requests a second without clients");
 }
 
 /// The links carry 10 MB a second, so the client's put waits 2 ms for each request before it.
 pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
-    let mut stage = Stage::new(seed, A);
-    stage.fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
-    let Second { imports, puts_ms } = stage.pass_seconds(1, Some(A));
+    let mut load = ImportLoad::new(seed, A);
+    load.fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
+    let Second { imports, puts_ms } = load.pass_seconds(1, Some(A));
     let median_ms = puts_ms[puts_ms.len() / 2];
     assert!(median_ms <= 10, "the median put took {median_ms} ms");
     assert!(imports > 3 * FLOOR_REQUESTS / 2, "{imports} requests a second");
@@ -71,9 +71,9 @@ pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
 
 /// The links carry 1 MB a second, so the put would wait a third of a second behind all requests under way.
 pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
-    let mut stage = Stage::new(seed, A);
-    stage.fixture.world.network.bandwidth = Some(Bandwidth::new(1_000));
-    let Second { imports, puts_ms } = stage.pass_seconds(2, Some(A));
+    let mut load = ImportLoad::new(seed, A);
+    load.fixture.world.network.bandwidth = Some(Bandwidth::new(1_000));
+    let Second { imports, puts_ms } = load.pass_seconds(2, Some(A));
     let median_ms = puts_ms[puts_ms.len() / 2];
     assert!(median_ms <= 160, "the median put took {median_ms} ms");
     assert!(imports > FLOOR_REQUESTS / 4, "{imports} requests a second");
@@ -81,13 +81,13 @@ pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
 
 /// Syncs are so slow that one window of requests for each round trip would be far less than the floor.
 pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
-    let mut stage = Stage::new(seed, OUTSIDER);
-    stage.fixture.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
-    let imports = stage.pass_seconds(2, Some(A)).imports;
+    let mut load = ImportLoad::new(seed, OUTSIDER);
+    load.fixture.world.hosts[B].disk.mode = SyncMode::Slow(60_000);
+    let imports = load.pass_seconds(2, Some(A)).imports;
     assert!(imports > FLOOR_REQUESTS / 2, "{imports} requests a second");
 }
 
-impl Stage {
+impl ImportLoad {
     fn new(seed: u64, importer: usize) -> Self {
         let fixture = Fixture::upgraded(seed, &[A, B]);
         let value = "v".repeat(VALUE_BYTES).leak();

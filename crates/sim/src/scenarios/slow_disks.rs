@@ -161,7 +161,7 @@ fn flood_beside_a_slow_follower(seed: u64, of_leader: Budget, slowness: u64) {
         (leader, fixture.to_set(at % 20, FOLLOWER_SCALE * growing(at)))
     }) {
         let Outcome::Replies(replies, _) = &outcome else {
-            panic!("a write failed although a majority was sound: {outcome:?}")
+            panic!("a write failed although a majority was healthy: {outcome:?}")
         };
         let replies = replies.decode().expect("replies can be decoded");
         assert!(!matches!(replies[0], Reply::Error(_)), "{replies:?}");
@@ -190,7 +190,7 @@ fn growing(at: usize) -> usize {
 #[track_caller]
 fn assert_all_written(outcomes: &[Outcome]) {
     let failed = outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Written(_)));
-    assert_eq!(failed, None, "a write failed although its quorum was sound");
+    assert_eq!(failed, None, "a write failed although its quorum was healthy");
 }
 
 impl Fixture {

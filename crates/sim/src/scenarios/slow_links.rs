@@ -34,7 +34,9 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
     fixture.decide(|_| creation);
     fixture.pass_ms(1_000);
     let idle = fixture.cluster().bucket_named("split").expect("it was created").id;
-    fixture.call(0, idle, &[b"INCR", b"n"], patient()).expect("a reply");
+    fixture
+        .call(0, idle, &[b"INCR", b"n"], longest_timeout())
+        .expect("a reply");
     fixture.pass_ms(30_000);
     assert!(view(&fixture, 0, idle).copy.is_some_and(|copy| copy.is_quiescent));
     let leaders = |fixture: &Fixture| {
@@ -57,12 +59,18 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
 
     fixture.world.network.bandwidth = Some(Bandwidth::new(BYTES_PER_MS));
     let value = vec![7; VALUE_BYTES];
-    let write = fixture.begin_call(follower, STRONG, &[b"MSET", b"a", &value, b"b", &value], patient());
+    let write = fixture.begin_call(
+        follower,
+        STRONG,
+        &[b"MSET", b"a", &value, b"b", &value],
+        longest_timeout(),
+    );
     fixture.pass_ms(25_000);
-    let others = Vec::from_iter((0..HOSTS).map(|host| fixture.begin_call(host, idle, &[b"INCR", b"n"], patient())));
+    let others =
+        Vec::from_iter((0..HOSTS).map(|host| fixture.begin_call(host, idle, &[b"INCR", b"n"], longest_timeout())));
     await_calmly(&mut fixture, write);
     others.into_iter().for_each(|other| await_calmly(&mut fixture, other));
-    let read = fixture.begin_call(follower, STRONG, &[b"MGET", b"a", b"b"], patient());
+    let read = fixture.begin_call(follower, STRONG, &[b"MGET", b"a", b"b"], longest_timeout());
     await_calmly(&mut fixture, read);
     fixture.pass_ms(3_000);
     let sent_bytes = fixture.world.network.bandwidth.map_or(0, |links| links.sent_bytes);
@@ -100,12 +108,12 @@ pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
     fixture.kill(behind);
     for key in [b"a", b"b", b"c"] {
         fixture
-            .call(leader, STRONG, &[b"SET", key, &value], patient())
+            .call(leader, STRONG, &[b"SET", key, &value], longest_timeout())
             .expect("a reply");
     }
     for _ in 0..5 {
         fixture
-            .call(leader, STRONG, &[b"INCR", b"n"], patient())
+            .call(leader, STRONG, &[b"INCR", b"n"], longest_timeout())
             .expect("a reply");
         fixture.pass_ms(1_000);
     }
@@ -126,7 +134,9 @@ fn upgraded(seed: u64) -> Fixture {
         };
         fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
     }
-    fixture.call(0, STRONG, &[b"INCR", b"n"], patient()).expect("a reply");
+    fixture
+        .call(0, STRONG, &[b"INCR", b"n"], longest_timeout())
+        .expect("a reply");
     fixture.pass_ms(1_000);
     fixture
 }
@@ -146,7 +156,7 @@ fn leader(fixture: &Fixture) -> usize {
 }
 
 /// The options of a call with the longest timeout.
-fn patient() -> Options {
+fn longest_timeout() -> Options {
     Options {
         timeout_ms: Some(TIMEOUT_MS_MAX),
         ..Options::default()

@@ -155,8 +155,8 @@ impl HotKeyWorkload {
 
     /// A record changed in a store.
     pub(crate) fn on_applied(&mut self, changed: &Changed) {
-        let is_there = self.is_enabled && changed.key.bucket() == self.bucket;
-        if is_there
+        let is_its_bucket = self.is_enabled && changed.key.bucket() == self.bucket;
+        if is_its_bucket
             && changed.key.partition_key() == self.name().as_bytes()
             && let Some(record) = changed.after.as_lww()
         {

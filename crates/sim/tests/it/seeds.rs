@@ -398,7 +398,7 @@ fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
 /// After a rescue the groups differed in their shared records, a background task went on from another group's cursor,
 /// an index had too many entries or too few, and a dropped table's records stayed.
 #[test]
-fn a_rescue_leaves_schemas_chores_and_indexes_in_line() {
+fn a_rescue_leaves_schemas_tasks_and_indexes_in_line() {
     for seed in [486, 212, 230, 740, 834] {
         is_clean(RunKind::SplitTablesRescue.seed(seed));
     }
@@ -424,7 +424,7 @@ fn a_replaced_child_needs_no_shared_records() {
 
 /// A group reported its share of a background task before that was committed, and then lost it with its leader.
 #[test]
-fn a_chore_ends_only_once_every_share_is_committed() {
+fn a_background_task_ends_only_once_every_share_is_committed() {
     is_clean(RunKind::SplitTables.seed(263));
 }
 

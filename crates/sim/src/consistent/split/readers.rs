@@ -271,7 +271,7 @@ impl Readers {
             }
             Err(Refusal::TooOld { .. }) if may_expire => {
                 self.has_expired = true;
-                (world.coverage.met).extend(is_too_late.then_some(Situation::WatchLapses));
+                (world.coverage.met).extend(is_too_late.then_some(Situation::WatchExpires));
             }
             Err(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")),
         }

@@ -36,7 +36,7 @@ impl ConsistentRun<SplitTableClients> {
         }
         let is_of_table = |name: &[u8]| name[..2] > [0, 1][..] && name != STAMP;
         let mut restored =
-            BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
+            BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("it has written them"));
         restored.retain(|name, record| is_of_table(name) && record.is_some());
         self.await_disks()?;
         // A group may have split since the checks began, and still hold old copies of its child's records.
