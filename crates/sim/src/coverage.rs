@@ -12,20 +12,21 @@ use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_txn::groups::GROUP_LANGUAGE;
 
-use crate::consistent::{split, split_tables};
+use crate::setup::kinds::RunKind;
 
-/// The first bytes of two requests between groups.
+/// The first byte of a request to lock, and below it that of a request to prepare, as one group sends them to another.
 const LOCK: u8 = 0;
 const PREPARE: u8 = 7;
 
+/// Something dangerous that a run may meet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Situation {
     /// A fault strikes the leader of a group that is at this stage.
-    Leader(Harm, Stage),
-    /// A request arrives after its call has ended, and its node has used the lane again.
-    Late(Request),
-    /// This is so while a split is under way.
-    SplitMeets(Event),
+    Leader(Harm, LeaderStage),
+    /// A request arrives after its call has ended, when its sender has already used the call's lane for another.
+    Late(LateRequest),
+    /// This happens while a split is under way.
+    SplitMeets(SplitEvent),
     /// `RENAME` moves a lease between groups whose times differ by hours.
     RenameAcrossHours,
     /// A transaction with a lease stays prepared for longer than any lease lasts.
@@ -34,14 +35,15 @@ pub enum Situation {
     WatchMeetsPrepared,
     /// A watch gets changes after a pause of nearly the feed's retention, or more.
     WatchResumesAtEdge,
-    WatchLapses,
-    /// A run with a rescue is judged, and this much is excused.
-    RescueLoses(Loss),
+    /// A watch pauses for longer than the feed's retention, and is told that its cursor has expired.
+    WatchExpires,
+    /// A run with a rescue is judged, and its survivors lacked this much.
+    RescueLoses(RescueLoss),
     /// A rescue needs the copy that a parent has kept.
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
-    /// The survivor of one of the pool's groups lacks a change of a table.
+    /// The survivor of one of the tables' groups lacks a change of a table's schema.
     RescueLosesSchema,
     /// The child of a split is replaced, because one of its nodes is away.
     SplitReassigned,
@@ -53,51 +55,56 @@ pub enum Situation {
 
 /// What the survivors of a rescue lack.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Loss {
+pub enum RescueLoss {
     Nothing,
-    /// Some group's last entries.
+    /// They lack some group's last entries.
     LatestWrites,
     /// Some group's only survivor was in the middle of a snapshot transfer, or damaged.
     Records,
 }
 
+/// What a fault does to a leader.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Harm {
     Dies,
-    /// It runs on, and its group goes on without it.
+    /// The leader keeps running, but its group goes on without it.
     IsCutOff,
     HasDamage,
     HasFullDisk,
 }
 
+/// What a group is in the middle of.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Stage {
+pub enum LeaderStage {
     Locked,
     Prepared,
-    /// It is a home with a decision, and some group is still prepared.
+    /// The group is a transaction's primary participant and has decided it, while some group is still prepared.
     Decided,
-    /// The same, and none is.
+    /// The primary participant still has its decision, and no group is prepared any more.
     Applied,
-    /// It is the parent of a split, and still has the slots.
+    /// The group is the parent of a split, and still has the slots.
     Giving,
-    /// It is the child of a split.
+    /// The group is the child of a split.
     Taking,
-    /// It has given the slots up, and the map does not show that.
+    /// The parent has given the slots up, and the cluster's map does not show that yet.
     HandedOver,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Request {
+pub enum LateRequest {
     Lock,
     Prepare,
     ClientJob,
 }
 
+/// What may happen during a split.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Event {
-    /// In the parent, as is the move.
+pub enum SplitEvent {
+    /// The parent has a prepared transaction.
     PreparedTransaction,
+    /// A client is blocked on a queue.
     Waiter,
+    /// The parent's replicas are moving.
     Move,
     /// A client's call is sent again, as when its answer is lost.
     RepeatedCall,
@@ -113,7 +120,7 @@ pub enum Event {
     PowerLoss,
     ClusterGroupDown,
     Rescue,
-    /// Of the parent or the child.
+    /// A member of the parent or the child is getting a snapshot.
     SnapshotTransfer,
     /// A running replica of the child has not heard of the split.
     UnknownChild,
@@ -122,43 +129,42 @@ pub enum Event {
 }
 
 impl Situation {
-    /// Those that a long sweep from this seed on must meet.
+    /// The situations that a long sweep of this kind of run must meet.
     #[must_use]
-    pub fn due_from(seed: u64) -> Vec<Self> {
-        match seed {
-            split_tables::RESCUE_SEEDS_FROM.. => vec![
-                Self::SplitMeets(Event::Rescue),
-                Self::RescueLoses(Loss::Nothing),
-                Self::RescueLoses(Loss::LatestWrites),
-                Self::RescueLoses(Loss::Records),
+    pub fn due_in(kind: RunKind) -> Vec<Self> {
+        match kind {
+            RunKind::SplitTablesRescue => vec![
+                Self::SplitMeets(SplitEvent::Rescue),
+                Self::RescueLoses(RescueLoss::Nothing),
+                Self::RescueLoses(RescueLoss::LatestWrites),
+                Self::RescueLoses(RescueLoss::Records),
                 Self::RescueLosesSchema,
             ],
-            split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
-            split::FLUSH_SEEDS_FROM.. => vec![
-                Self::SplitMeets(Event::Flush),
-                Self::SplitMeets(Event::StaleRead),
-                Self::SplitMeets(Event::Tracking),
+            RunKind::SplitTables => vec![Self::SplitMeets(SplitEvent::DroppedTable)],
+            RunKind::Flushes => vec![
+                Self::SplitMeets(SplitEvent::Flush),
+                Self::SplitMeets(SplitEvent::StaleRead),
+                Self::SplitMeets(SplitEvent::Tracking),
                 Self::SplitReassigned,
                 Self::StaleReadMissesWrite,
                 Self::Restore,
                 Self::RestoreAfterFlush,
             ],
-            split::RESCUE_SEEDS_FROM.. => vec![
-                Self::SplitMeets(Event::Rescue),
-                Self::RescueLoses(Loss::Nothing),
-                Self::RescueLoses(Loss::LatestWrites),
-                Self::RescueLoses(Loss::Records),
+            RunKind::SplitRescue => vec![
+                Self::SplitMeets(SplitEvent::Rescue),
+                Self::RescueLoses(RescueLoss::Nothing),
+                Self::RescueLoses(RescueLoss::LatestWrites),
+                Self::RescueLoses(RescueLoss::Records),
                 Self::RescueUsesKeptCopy,
                 Self::RescueForgetsGroup,
             ],
-            split::PIPELINE_SEEDS_FROM.. => Vec::new(),
-            split::SEEDS_FROM.. => Self::of_split_buckets(),
+            RunKind::Split => Self::of_split_buckets(),
             _ => Vec::new(),
         }
     }
 
     fn of_split_buckets() -> Vec<Self> {
-        use {Event as E, Stage as S};
+        use {LeaderStage as S, SplitEvent as E};
         let stages = [
             S::Locked,
             S::Prepared,
@@ -187,19 +193,20 @@ impl Situation {
         (harms
             .into_iter()
             .flat_map(|harm| stages.map(|stage| Self::Leader(harm, stage))))
-        .chain([Request::Lock, Request::Prepare, Request::ClientJob].map(Self::Late))
+        .chain([LateRequest::Lock, LateRequest::Prepare, LateRequest::ClientJob].map(Self::Late))
         .chain(events.map(Self::SplitMeets))
         .chain([
             Self::RenameAcrossHours,
             Self::LeaseEndsWhilePrepared,
             Self::WatchMeetsPrepared,
             Self::WatchResumesAtEdge,
-            Self::WatchLapses,
+            Self::WatchExpires,
         ])
         .collect()
     }
 }
 
+/// The situations that a run has met, and the state that it takes to recognize some of them.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pub met: BTreeSet<Situation>,
@@ -209,9 +216,9 @@ pub(crate) struct Coverage {
     pub lease_ends_ms: [Option<u64>; 2],
     /// Since when each prepared transaction with a lease has been seen, in microseconds.
     pub prepared_leases: BTreeMap<Bytes, u64>,
-    /// Those of all splits that were seen under way.
+    /// The children of all splits that were seen under way.
     pub children: BTreeSet<GroupId>,
-    /// The last call that has arrived, by caller and lane.
+    /// The number of the last call that has arrived, by caller and lane.
     lanes: BTreeMap<(u64, u32), u64>,
 }
 
@@ -228,12 +235,12 @@ impl Coverage {
             *last = ask.call.number.max(*last);
             self.met
                 .insert(match (order, ask.job.language(), ask.job.body().byte()) {
-                    (Less, GROUP_LANGUAGE, Some(LOCK)) => Situation::Late(Request::Lock),
-                    (Less, GROUP_LANGUAGE, Some(PREPARE)) => Situation::Late(Request::Prepare),
+                    (Less, GROUP_LANGUAGE, Some(LOCK)) => Situation::Late(LateRequest::Lock),
+                    (Less, GROUP_LANGUAGE, Some(PREPARE)) => Situation::Late(LateRequest::Prepare),
                     (_, GROUP_LANGUAGE, _) => continue,
-                    (Less, ..) => Situation::Late(Request::ClientJob),
+                    (Less, ..) => Situation::Late(LateRequest::ClientJob),
                     (Equal, ..) if cluster.splits().any(|(parent, ..)| parent == *group) => {
-                        Situation::SplitMeets(Event::RepeatedCall)
+                        Situation::SplitMeets(SplitEvent::RepeatedCall)
                     }
                     _ => continue,
                 });

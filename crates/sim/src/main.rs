@@ -1,4 +1,4 @@
-//! The simulator's program: `sweep`, `repro`, `mutants`, `hash` and `rate`. `cargo xtask` builds and calls it.
+//! The simulator's program: it searches and replays seeds, and measures the core. `cargo xtask` builds and calls it.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -6,20 +6,19 @@ use std::time::Instant;
 
 use torc_sim::coverage::Situation;
 use torc_sim::run::run;
-use torc_sim::sweep::sweep;
-use torc_sim::{access, consistent};
+use torc_sim::search::sweep::sweep;
+use torc_sim::setup::kinds::{KINDS, RunKind};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds \
-    N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim kinds | sweep --seeds N [--from S] | sweep --kind NAME [--seeds N] | repro SEED \
+    [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | \
+    gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 /// A sweep of so many seeds prints its coverage, and fails if that has a gap.
 const COVERAGE_SEEDS_MIN: u64 = 2_000;
-/// A sweep that names no range runs one seed about each special subject for so many others.
-const SEEDS_PER_SPECIAL_SEED: u64 = 5;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -29,12 +28,14 @@ fn main() -> ExitCode {
     if runs_seeds && std::env::var_os("TORC_SIM_PANICS").is_none() {
         std::panic::set_hook(Box::new(|_| {}));
     }
-    let number = |name: &str| options.iter().find(|option| option.0 == name).map(|option| option.1);
+    let number = |name: &str| options.get(name)?.parse::<u64>().ok();
     let seed = words.get(1).and_then(|word| word.parse().ok());
     match (words.first().copied(), seed, number("--seeds")) {
+        (Some("kinds"), ..) => kinds_command(),
+        (Some("sweep"), ..) if options.contains_key("--kind") => kind_sweep_command(&options),
         (Some("sweep"), _, Some(seeds)) => match number("--from") {
             Some(first) => sweep_command(first, seeds),
-            None => ordinary_sweep_command(seeds),
+            None => plain_sweep_command(seeds),
         },
         (Some("repro"), Some(seed), _) => repro_command(seed, number("--steps").unwrap_or(60) as usize),
         #[cfg(feature = "mutants")]
@@ -49,21 +50,18 @@ fn main() -> ExitCode {
         (Some("groups"), ..) => groups_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),
-        _ => {
-            eprintln!("{USAGE}");
-            ExitCode::from(2)
-        }
+        _ => usage_error(USAGE),
     }
 }
 
-/// Splits the arguments into positional ones, and options with their numbers.
-fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
-    let (mut words, mut options) = (Vec::new(), Vec::new());
+/// Splits the arguments into positional ones, and options with their values. Of a repeated option the first counts.
+fn split(arguments: &[String]) -> (Vec<&str>, BTreeMap<&str, &str>) {
+    let (mut words, mut options) = (Vec::new(), BTreeMap::new());
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         if argument.starts_with("--") {
-            let value = arguments.next().and_then(|value| value.parse().ok());
-            options.extend(value.map(|value| (argument.as_str(), value)));
+            let value = arguments.next().map_or("", String::as_str);
+            options.entry(argument.as_str()).or_insert(value);
         } else {
             words.push(argument.as_str());
         }
@@ -71,36 +69,57 @@ fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
     (words, options)
 }
 
-fn ordinary_sweep_command(seeds: u64) -> ExitCode {
-    let mut code = sweep_command(0, seeds);
-    if code == ExitCode::SUCCESS {
-        println!("with upgraded members:");
-        code = sweep_command(torc_sim::setup::UPGRADED_SEEDS.start, seeds.div_ceil(2));
+fn usage_error(message: &str) -> ExitCode {
+    eprintln!("{message}");
+    ExitCode::from(2)
+}
+
+/// Prints one line for each kind of run: name, first seed, seeds of a long search and description, between tabs.
+fn kinds_command() -> ExitCode {
+    for row in KINDS {
+        println!(
+            "{}\t{}\t{}\t{}",
+            row.name, row.seeds.start, row.search_seeds, row.description
+        );
     }
-    for (subject, first) in [
-        ("upgrades", torc_sim::setup::UPGRADING_SEEDS.start),
-        ("access", access::SEEDS_FROM),
-        ("tables", consistent::tables::SEEDS_FROM),
-        ("split buckets", consistent::split::SEEDS_FROM),
-        ("pipelines", consistent::split::PIPELINE_SEEDS_FROM),
-        ("rescues of split buckets", consistent::split::RESCUE_SEEDS_FROM),
-        ("flushes of split buckets", consistent::split::FLUSH_SEEDS_FROM),
-        ("split tables", consistent::split_tables::SEEDS_FROM),
-        ("rescues of split tables", consistent::split_tables::RESCUE_SEEDS_FROM),
-    ] {
-        if code == ExitCode::SUCCESS {
-            println!("about {subject}:");
-            code = sweep_command(first, seeds.div_ceil(SEEDS_PER_SPECIAL_SEED));
+    ExitCode::SUCCESS
+}
+
+/// Sweeps the first seeds of one kind: as many as a long search does, unless `--seeds` is given.
+fn kind_sweep_command(options: &BTreeMap<&str, &str>) -> ExitCode {
+    let name = options["--kind"];
+    let Some(kind) = RunKind::named(name) else {
+        let names = Vec::from_iter(KINDS.iter().map(|row| row.name)).join(", ");
+        return usage_error(&format!("no kind of run is named '{name}'; the kinds are: {names}"));
+    };
+    if options.contains_key("--from") {
+        return usage_error("--kind and --from both choose the first seed: give only one of them");
+    }
+    match options.get("--seeds").map(|seeds| seeds.parse::<u64>()) {
+        None => sweep_command(kind.seed(0), kind.row().search_seeds),
+        Some(Ok(seeds)) => sweep_command(kind.seed(0), seeds),
+        Some(Err(_)) => usage_error(USAGE),
+    }
+}
+
+/// Sweeps each kind that has a share in a plain sweep, and stops at the first that fails.
+fn plain_sweep_command(seeds: u64) -> ExitCode {
+    for row in KINDS.iter().filter(|row| row.plain_sweep_percent > 0) {
+        println!("{}:", row.name);
+        let share = seeds.saturating_mul(row.plain_sweep_percent).div_ceil(100);
+        let code = sweep_command(row.seeds.start, share);
+        if code != ExitCode::SUCCESS {
+            return code;
         }
     }
-    code
+    ExitCode::SUCCESS
 }
 
 fn sweep_command(first: u64, seeds: u64) -> ExitCode {
     let started = Instant::now();
     let (mut done, mut steps) = (0_u64, 0_u64);
     let mut failed = Vec::new();
-    let due = Situation::due_from(first)
+    let due = Situation::due_in(RunKind::of(first))
         .into_iter()
         .filter(|_| seeds >= COVERAGE_SEEDS_MIN);
     let mut met = BTreeMap::from_iter(due.map(|situation| (situation, 0_usize)));
@@ -167,13 +186,13 @@ fn scenarios_command(seeds: u64) -> ExitCode {
 fn cost_command() -> ExitCode {
     const REQUESTS: u64 = 10_000;
     for nodes in [3, 10, 100, 1_000] {
-        let mut calm = torc_sim::measure::calm::Calm::of_size(nodes, 1_024, 1);
+        let mut cluster = torc_sim::fault_free::FaultFreeCluster::of_size(nodes, 1_024, 1);
         // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
         for keys in [1, 10_000] {
             let (mut steps, mut seconds) = (0, f64::MAX);
             for _ in 0..4 {
                 let before = cpu_seconds();
-                steps = torc_sim::measure::rate::one_by_one(&mut calm, REQUESTS, keys);
+                steps = torc_sim::measure::rate::one_by_one(&mut cluster, REQUESTS, keys);
                 seconds = seconds.min(cpu_seconds() - before);
             }
             let [steps, us] = [steps as f64, seconds * 1e6].map(|all| all / REQUESTS as f64);
@@ -187,7 +206,8 @@ fn groups_command() -> ExitCode {
     use torc_sim::measure::groups::{Client, steps_for_a_write};
     for (nodes, groups) in [(3, 36), (9, 36), (3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
         for client in [Client::Plain, Client::Cluster] {
-            let (busiest, all) = steps_for_a_write(nodes, groups, client, 20_000);
+            let steps = steps_for_a_write(nodes, groups, client, 20_000);
+            let (busiest, all) = (steps.at_busiest_node, steps.at_all_nodes);
             println!(
                 "{nodes:>3} nodes, {groups:>3} groups, {client:?} client: {busiest:.3} steps for a write at the \
                  busiest, {all:.1} at all"
@@ -199,8 +219,8 @@ fn groups_command() -> ExitCode {
 
 /// How gossip fares at each size, or at one: a death, and a while of a fifth of all messages lost.
 fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
-    use torc_sim::gossip::Weather;
-    use torc_sim::measure::gossip::{death, peace};
+    use torc_sim::gossip::LinkQuality;
+    use torc_sim::measure::gossip::{death, steady_state};
     const DEATHS: u64 = 5;
     const DAY_S: u64 = 86_400;
     let sizes = match nodes {
@@ -210,19 +230,19 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
     let mut false_deaths = 0;
     for (nodes, seconds) in sizes {
         let started = Instant::now();
-        let peace = peace(nodes, Weather::FOUL, seconds, 1);
+        let steady_state = steady_state(nodes, LinkQuality::LOSSY, seconds, 1);
         println!(
             "{nodes:>5} nodes, loss 20 %, {seconds} s: {} false deaths, {} suspicions, {:.0} bytes and {:.1} messages \
              per node and second ({:.1} s to simulate)",
-            peace.false_deaths,
-            peace.suspicions,
-            peace.bytes_a_second,
-            peace.messages_a_second,
+            steady_state.false_deaths,
+            steady_state.suspicions,
+            steady_state.bytes_a_second,
+            steady_state.messages_a_second,
             started.elapsed().as_secs_f64()
         );
-        for (name, weather) in [("none", Weather::FAIR), ("20 %", Weather::FOUL)] {
+        for (name, links) in [("none", LinkQuality::LOSSLESS), ("20 %", LinkQuality::LOSSY)] {
             let deaths = if nodes < 1_000 { DEATHS } else { 2 };
-            let spreads: Vec<_> = (1..=deaths).map(|seed| death(nodes, weather, seed * 7_919)).collect();
+            let spreads: Vec<_> = (1..=deaths).map(|seed| death(nodes, links, seed * 7_919)).collect();
             let suspected = spreads.iter().map(|spread| spread.suspected_s).sum::<f64>() / deaths as f64;
             let noticed = spreads.iter().map(|spread| spread.noticed_s).sum::<f64>() / deaths as f64;
             let rounds = spreads.iter().map(|spread| spread.rounds).sum::<f64>() / deaths as f64;
@@ -231,7 +251,7 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
                  {rounds:.1} periods later"
             );
         }
-        false_deaths += peace.false_deaths;
+        false_deaths += steady_state.false_deaths;
     }
     if false_deaths == 0 {
         ExitCode::SUCCESS
@@ -242,14 +262,14 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
 
 /// What a plan costs at each size, in CPU time, and how many replicas it moves.
 fn placement_command() -> ExitCode {
-    use torc_sim::measure::placements::{ChangeRequest, World};
+    use torc_sim::measure::placements::{ChangeRequest, PlannedCluster};
     println!(
         "{:>6} {:>10}  {:<24} {:>9} {:>8}",
         "nodes", "partitions", "change", "copies", "seconds"
     );
     for (nodes, partitions) in [(3, 256), (10, 256), (100, 1_024), (1_000, 4_096), (1_000, 16_384)] {
         let before = cpu_seconds();
-        let world = World::new(nodes, partitions);
+        let planned = PlannedCluster::new(nodes, partitions);
         let print = |change_request: &str, copies: usize, seconds: f64| {
             println!("{nodes:>6} {partitions:>10}  {change_request:<24} {copies:>9} {seconds:>8.3}");
         };
@@ -263,9 +283,9 @@ fn placement_command() -> ExitCode {
             ChangeRequest::OneIsLost,
             ChangeRequest::AsManyJoin,
         ] {
-            let world = world.with(change_request);
+            let planned = planned.with(change_request);
             let before = cpu_seconds();
-            let moves = world.moves();
+            let moves = planned.moves();
             print(change_request.name(), moves, cpu_seconds() - before);
         }
     }
@@ -290,8 +310,8 @@ fn cpu_seconds() -> f64 {
 #[cfg(feature = "mutants")]
 fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
     let started = Instant::now();
-    let hunts = torc_sim::mutants::hunt(first, seeds, names);
-    if let Err(error) = torc_sim::mutants::remember(&hunts) {
+    let hunts = torc_sim::search::mutants::hunt(first, seeds, names);
+    if let Err(error) = torc_sim::search::mutants::remember(&hunts) {
         eprintln!("cannot note the seeds in mutant_seeds.txt, so the next hunt searches again: {error}");
     }
     println!("{:<26} {:>6}  checker", "planted bug", "seed");
@@ -319,7 +339,7 @@ fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
     let report = run(seed, steps_kept);
     println!("{:#?}", torc_sim::setup::Setup::draw(seed));
     println!("\nwhat befell them:");
-    for event in &report.befell {
+    for event in &report.incidents {
         println!("{event}");
     }
     for (host, steps) in report.last_steps.iter().enumerate() {

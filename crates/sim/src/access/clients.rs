@@ -6,11 +6,11 @@ use torc_core::base::time::Wall;
 use torc_core::model::seal::Seals;
 use torc_frontends::http::{Route, admit, credentials, parse_raw, route};
 
-use crate::access::plan::BUCKETS;
+use crate::access::checkers::grants::{self, Operation};
 use crate::access::secrets;
 use crate::checkers::Violation;
-use crate::checkers::grants::{self, Operation};
 use crate::rng::Rng;
+use crate::setup::access::BUCKETS;
 use crate::world::World;
 
 /// Sends one batch to a host of a secured cluster, with one of the first `drawn` secrets.
@@ -21,7 +21,7 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     let Some(access) = node.ring().cluster().access() else {
         return Ok(());
     };
-    // Few of all secrets are keys at any time.
+    // Few of the drawn secrets are valid keys at any time, so most batches use one that is.
     let keys: Vec<u64> = (access.users().values().flat_map(|user| &user.keys))
         .map(|key| key.id.0)
         .collect();
@@ -71,15 +71,15 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     grants::check(access, secrets::key(number).hash, &operations, command.as_ref())
 }
 
-/// The key of each operation is its place in the batch.
+/// The text of a batch request. The key of each operation is its position in the batch.
 fn request(number: u64, operations: &[Operation]) -> String {
-    let item = |(place, Operation { op, bucket }): (usize, &Operation)| {
+    let item = |(position, Operation { op, bucket }): (usize, &Operation)| {
         let rest = match *op {
             "put" => r#","value":"dg==""#,
             "delete" => r#","blind":true"#,
             _ => "",
         };
-        format!(r#"{{"op":"{op}","bucket":"{bucket}","key":"{place}"{rest}}}"#)
+        format!(r#"{{"op":"{op}","bucket":"{bucket}","key":"{position}"{rest}}}"#)
     };
     let items: Vec<String> = operations.iter().enumerate().map(item).collect();
     let (key, items) = (secrets::text(number), items.join(","));

@@ -2,44 +2,42 @@
 //! it, changes its users, and removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with
 //! the same users everywhere.
 
+mod checkers;
 mod clients;
 mod machines;
-pub(crate) mod plan;
 mod requests;
-pub(crate) mod secrets;
+mod secrets;
 
 use std::mem::take;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use torc_core::protocol::effect::Notice;
 
+use crate::access::checkers::dismissal;
+use crate::access::checkers::revocation::Revocation;
+use crate::access::checkers::secrecy::Secrecy;
+use crate::access::checkers::users::{self, Users};
 use crate::access::machines::Machines;
-use crate::access::plan::AccessPlan;
 use crate::access::requests::Requests;
-use crate::checkers::revocation::Revocation;
-use crate::checkers::secrecy::Secrecy;
-use crate::checkers::users::{self, Users};
-use crate::checkers::{Violation, dismissal};
+use crate::checkers::Violation;
+use crate::faults::Faults;
+use crate::report::Report;
 use crate::rng::Rng;
-use crate::run::Report;
-use crate::world::faults::Faults;
-use crate::world::{Alarm, Event, Happening, World};
-
-/// All seeds from this one up to those about tables are about access.
-pub const SEEDS_FROM: u64 = 4_000_000_000;
-/// From this one on, nodes go back to plain links even while the cluster is being secured.
-pub const LATE_RETURN_SEEDS_FROM: u64 = 4_500_000_000;
+use crate::setup::access::AccessPlan;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
+use crate::world::observations::Observation;
 
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.
 const TEND_US: u64 = 250_000;
-/// Peers have noticed a restart after so long, in microseconds.
+/// The time by which all peers have noticed a restart, in microseconds.
 const NOTICED_US: u64 = 2_500_000;
 /// The time that the cluster has to come to rest after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;
 
 /// A seed being run.
-struct Run {
+struct AccessRun {
     world: World,
     plan: AccessPlan,
     rng: Rng,
@@ -49,7 +47,7 @@ struct Run {
     secrecy: Secrecy,
     revocation: Revocation,
     users: Users,
-    /// The operator makes no request before then.
+    /// The operator makes no request before this time, in microseconds.
     waits_until_us: u64,
 }
 
@@ -58,7 +56,7 @@ pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
     for alarm in [Alarm::Ring, Alarm::Tend] {
         world.schedule(TEND_US, Event::Outside(alarm));
     }
-    let mut run = Run {
+    let mut run = AccessRun {
         plan,
         rng: Rng::new(seed, STREAM),
         faults: Faults::new(&mut world, until_us),
@@ -74,9 +72,9 @@ pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
     Report::of(&run.world, ended, Vec::new())
 }
 
-impl Run {
+impl AccessRun {
     fn play(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.setup.hostile_us)?;
+        self.run_for(self.world.setup.hostile_us)?;
         self.faults.stop(&mut self.world);
         (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
         let give_up_us = self.world.now_us + REST_US_MAX;
@@ -86,7 +84,7 @@ impl Run {
             if !self.world.ring.cluster().is_secured() && self.world.now_us >= self.waits_until_us {
                 self.requests.ask(host, &mut self.world)?;
             }
-            self.go_on_for(1_000_000)?;
+            self.run_for(1_000_000)?;
             let verdict = dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world));
             if (verdict.is_ok() && !self.machines.is_removing()) || self.world.now_us >= give_up_us {
                 return verdict;
@@ -94,9 +92,9 @@ impl Run {
         }
     }
 
-    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+    fn run_for(&mut self, us: u64) -> Result<(), Violation> {
         let until_us = self.world.now_us + us;
-        self.look()?;
+        self.check_effects()?;
         while let Some(alarm) = self.world.advance(until_us) {
             let is_hostile = self.world.now_us < self.world.setup.hostile_us;
             match alarm {
@@ -106,7 +104,7 @@ impl Run {
                 Some(Alarm::Tend) => self.tend()?,
                 Some(_) | None => {}
             }
-            self.look()?;
+            self.check_effects()?;
         }
         Ok(())
     }
@@ -126,7 +124,7 @@ impl Run {
         self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
     }
 
-    /// From the first proposal until every member knows that the cluster is secured.
+    /// True from the first proposal to secure the cluster until every member knows that it is secured.
     fn is_securing(&self) -> bool {
         let mut hosts = self
             .world
@@ -138,13 +136,13 @@ impl Run {
         self.requests.has_begun() && !hosts.all(knows)
     }
 
-    /// The operator's next action.
+    /// Takes the operator's next action.
     fn act(&mut self) -> Result<(), Violation> {
         let is_securing = self.is_securing();
         let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
         match self.rng.below(100) {
             0..25 => self.machines.advance(host, world),
-            25..29 if self.plan.returns_late => self.machines.go_back(host, world),
+            25..29 if self.plan.has_late_downgrades => self.machines.go_back(host, world),
             25..29 if !is_securing => {
                 self.machines.go_back(host, world);
                 self.waits_until_us = world.now_us + NOTICED_US;
@@ -170,9 +168,9 @@ impl Run {
     }
 
     /// Checks the effects of the last event.
-    fn look(&mut self) -> Result<(), Violation> {
-        for happening in take(&mut self.world.happenings) {
-            if let Happening::Noticed(host, Notice::Decided { command, result, .. }) = happening {
+    fn check_effects(&mut self) -> Result<(), Violation> {
+        for observation in take(&mut self.world.observations) {
+            if let Observation::Noticed(host, Notice::Decided { command, result, .. }) = observation {
                 self.requests.on_decided(host, &command, result, &mut self.world);
             }
         }

@@ -7,14 +7,11 @@ pub(crate) mod causality;
 pub(crate) mod clearing;
 pub(crate) mod convergence;
 pub(crate) mod damage;
-pub(crate) mod dismissal;
 pub(crate) mod dots;
 pub(crate) mod durability;
 pub(crate) mod durable_reads;
 pub(crate) mod expiry;
-pub(crate) mod final_reads;
 pub(crate) mod forgetting;
-pub(crate) mod grants;
 pub(crate) mod hints;
 pub(crate) mod listing;
 pub(crate) mod liveness;
@@ -25,12 +22,8 @@ pub(crate) mod quorums;
 pub(crate) mod reading_first;
 pub(crate) mod request_ids;
 pub(crate) mod resurrection;
-pub(crate) mod revocation;
 pub(crate) mod scrubbing;
-pub(crate) mod secrecy;
-pub(crate) mod securing;
 pub(crate) mod tombstone_gc;
-pub(crate) mod users;
 
 use std::any::Any;
 use std::fmt;
@@ -39,7 +32,7 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
     pub property: &'static str,
-    /// What was seen.
+    /// What the checker has seen, as text.
     pub what: String,
 }
 
@@ -49,7 +42,7 @@ impl Violation {
         Err(Self { property, what })
     }
 
-    /// An assertion failed.
+    /// The violation for a failed assertion.
     #[must_use]
     pub(crate) fn of_panic(panic: &(dyn Any + Send)) -> Self {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

@@ -2,7 +2,8 @@
 //! each such write. In the end every change is over.
 
 use crate::checkers::Violation;
-use crate::history::{Fate, History, KeyId};
+use crate::history::History;
+use crate::history::puts::{KeyId, WriteFate};
 use crate::world::membership::Standing;
 use crate::world::{World, data_centres};
 
@@ -13,10 +14,11 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         let put = &history.puts[id];
         let is_at_replicas = put.strict || world.setup.is_about_the_ring();
         let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
-        if put.fate != Fate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
+        if put.fate != WriteFate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
             continue;
         }
-        // The same ring may have removed a replica. That loss is told only after the change.
+        // The same ring may have removed a replica. The history learns of that loss only after this check, so the
+        // replica still counts.
         let removed = key.replicas.iter().filter(|replica| world.is_removed(**replica));
         let had_it =
             |replica: &&usize| history.holds(id, world.hosts[**replica].disk.believed(&key.name).map(AsRef::as_ref));

@@ -4,8 +4,10 @@
 use torc_core::base::time::Hlc;
 
 use crate::checkers::Violation;
-use crate::history::shown::Shown;
-use crate::history::{Fate, History, KeyId, PutId, clock_of};
+use crate::history::History;
+use crate::history::contexts::clock_of;
+use crate::history::puts::{KeyId, PutId, WriteFate};
+use crate::history::reads::Shown;
 
 /// A strict read that was answered.
 #[derive(Clone, Debug)]
@@ -14,7 +16,7 @@ pub(crate) struct StrictRead {
     pub started_us: u64,
     /// When it was answered.
     pub ended_us: u64,
-    /// Answers that it waited for.
+    /// How many replicas it waited for.
     pub r: u8,
     /// What it showed.
     pub shown: Shown,
@@ -26,7 +28,8 @@ impl StrictRead {
     }
 }
 
-/// Judges a strict read by the puts and strict reads before it, and adds it to those. They are sorted by their clocks.
+/// Judges a strict read by the puts and strict reads before it, and adds it to `earlier`, which is sorted by the clocks
+/// that the reads showed.
 pub(crate) fn check(
     history: &History,
     key: KeyId,
@@ -36,7 +39,7 @@ pub(crate) fn check(
     check_puts(history, key, &read)?;
     let info = &history.keys[key];
     if info.keeps_siblings() {
-        // No read can fall behind one of which everything has been replaced.
+        // An earlier read no longer matters once all that it showed has been replaced.
         earlier.retain(|before| before.shown.puts.iter().any(|id| info.lookup.standing.contains(id)));
     }
     let place = earlier.partition_point(|before| before.clock() <= read.clock());
@@ -55,7 +58,7 @@ fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Vi
     let later = info.lookup.by_clock.range((read.clock(), 0)..).map(|put| &put.1);
     for &id in info.lookup.standing.iter().chain(later) {
         let put = &history.puts[id];
-        let is_promised = put.fate == Fate::Acknowledged
+        let is_promised = put.fate == WriteFate::Acknowledged
             && put.strict
             && put.ended_us < read.started_us
             && put.w + read.r > info.n
@@ -79,7 +82,7 @@ fn check_reads(history: &History, key: KeyId, read: &StrictRead, earlier: &[Stri
         .iter()
         .filter(|before| before.ended_us < read.started_us && before.r <= read.r)
     {
-        // What was lost in between nobody can show.
+        // No read can show what was lost between the two.
         if info.lost_at_us.is_some_and(|at| at >= before.started_us) {
             continue;
         }

@@ -1,361 +1,39 @@
 //! Simulation of a consistent bucket. Clients call it at all nodes while faults are injected and the ring changes. Then
 //! the faults stop, the group must converge and serve again, and the history is checked.
 
-mod call;
-mod clients;
-mod feed;
-mod members;
-mod model;
-mod order;
-pub(crate) mod plan;
-mod replay;
-mod rescue;
-mod shortage;
-mod shown;
-mod situations;
-pub mod split;
-pub mod split_tables;
-mod strikes;
-pub mod tables;
-mod tracker;
-mod workload;
+mod checkers;
+mod history;
+mod record_names;
+mod run;
+mod split;
+mod split_tables;
+mod tables;
+mod views;
+mod whole;
 
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use crate::consistent::run::{ConsistentRun, run_with};
+use crate::report::Report;
+use crate::setup::consistent::GroupPlan;
+use crate::setup::kinds::RunKind;
+use crate::world::World;
 
-use bytes::Bytes;
-use torc_core::base::id::{BucketId, GroupId};
-use torc_core::cluster::group_view::GroupView;
-use torc_core::consistent::records;
-use torc_core::model::key::RecordKey;
-use torc_txn::Name;
-
-use crate::checkers::{Violation, bounds, damage, moving};
-use crate::consistent::call::Call;
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::shortage::Shortages;
-use crate::consistent::workload::Workload;
-use crate::rng::Rng;
-use crate::run::Report;
-use crate::workloads::operator::Operator;
-use crate::world::faults::Faults;
-use crate::world::lifecycle::Death;
-use crate::world::membership::Standing;
-use crate::world::{Alarm, Event, Happening, World};
-
-/// All seeds from this one up to those about access simulate a consistent bucket.
-pub const SEEDS_FROM: u64 = 3_000_000_000;
-
-const BUCKET: BucketId = BucketId(1);
-const STREAM: u64 = 42;
-/// The time that the group has to converge after the last fault, in microseconds.
-const REST_US_MAX: u64 = 200_000_000;
-/// A run with more steps than this counts as not terminating.
-const STEPS_MAX: u64 = 1_000_000;
-
-/// By name.
-type Records = BTreeMap<Name, Bytes>;
-
-/// A seed being run.
-struct Run<W> {
-    world: World,
-    clients: W,
-    /// Of the bucket's first group.
-    members: Members,
-    /// Of its others.
-    siblings: BTreeMap<GroupId, Members>,
-    shortages: Shortages,
-    faults: Faults,
-    operator: Operator,
-    rng: Rng,
-    ambushes: Vec<strikes::Moment>,
-    /// See [`GroupPlan::idle_us`].
-    idle_until_us: u64,
-    /// The last long absence ends then.
-    absence_until_us: u64,
-    /// False once a majority is lost: a rescue begins another log.
-    checks_raft: bool,
-}
-
-pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
-    if world.setup.has_tables() && world.setup.has_rescue() {
-        run_with(plan, world, tells_trace, |run| {
-            run.play_rescue(Run::judge_rescued_tables)
-        })
-    } else if world.setup.has_tables() && world.setup.is_split() {
-        run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play)
-    } else if world.setup.has_tables() {
-        run_with::<tables::Clients>(plan, world, tells_trace, Run::play)
-    } else if world.setup.has_rescue() {
-        run_with(plan, world, tells_trace, |run| {
-            run.play_rescue(Run::judge_rescued_lists)
-        })
-    } else if (split::PIPELINE_SEEDS_FROM..split::RESCUE_SEEDS_FROM).contains(&world.setup.seed) {
-        run_with::<split::Pipelines>(plan, world, tells_trace, Run::play)
-    } else if world.setup.is_split() {
-        run_with::<split::Clients>(plan, world, tells_trace, Run::play)
-    } else {
-        run_with::<clients::Clients>(plan, world, tells_trace, Run::play)
-    }
-}
-
-fn run_with<W: Workload>(
-    plan: &GroupPlan,
-    mut world: World,
-    tells_trace: bool,
-    play: fn(&mut Run<W>) -> Result<(), Violation>,
-) -> Report {
-    let until_us = world.setup.hostile_us;
-    world
-        .hosts
-        .iter_mut()
-        .for_each(|host| host.disk.page_records_max = plan.page_records_max);
-    let mut run = Run {
-        clients: W::begin(plan, &mut world),
-        members: Members::new(world.setup.called_bucket()),
-        faults: Faults::new(&mut world, until_us),
-        operator: Operator::new(&mut world, until_us),
-        rng: Rng::new(world.setup.seed, STREAM),
-        ambushes: Vec::new(),
-        idle_until_us: plan.idle_us,
-        absence_until_us: 0,
-        checks_raft: true,
-        siblings: BTreeMap::new(),
-        shortages: Shortages::default(),
-        world,
-    };
-    let ended = catch_unwind(AssertUnwindSafe(|| play(&mut run)));
-    let groups = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", views(host, &run.world)));
-    let lines = run.clients.calls().iter().map(Call::to_string).chain(groups);
-    let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
-    Report::of(&run.world, ended, trace.into_iter().collect())
-}
-
-/// The bucket's groups as a host sees them; none if it is down.
-fn views(host: usize, world: &World) -> Vec<GroupView> {
-    let views = world.hosts[host].node.iter().flat_map(|node| node.groups());
-    views
-        .filter(|view| view.bucket == world.setup.called_bucket())
-        .collect()
-}
-
-fn view(host: usize, group: GroupId, world: &World) -> Option<GroupView> {
-    views(host, world).into_iter().find(|view| view.id == group)
-}
-
-impl<W: Workload> Run<W> {
-    fn play(&mut self) -> Result<(), Violation> {
-        if self.idle_until_us > 0 {
-            self.let_times_part()?;
+pub(crate) fn run(plan: &GroupPlan, world: World, keeps_trace: bool) -> Report {
+    match world.setup.kind {
+        RunKind::Consistent => run_with::<whole::WholeBucketClients>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Tables => run_with::<tables::TableClients>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Split | RunKind::Flushes => {
+            run_with::<split::ListClients>(plan, world, keeps_trace, ConsistentRun::play)
         }
-        self.go_on_for(self.world.setup.hostile_us - self.world.now_us)?;
-        self.stop_faults();
-        let give_up_us = self.world.now_us + REST_US_MAX;
-        loop {
-            self.go_on_for(1_000_000)?;
-            match self.judge() {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
-                verdict => return verdict,
-            }
+        RunKind::Pipelines => run_with::<split::Pipelines>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::SplitRescue => run_with(plan, world, keeps_trace, |run| {
+            run.play_rescue(ConsistentRun::judge_rescued_lists)
+        }),
+        RunKind::SplitTables => {
+            run_with::<split_tables::SplitTableClients>(plan, world, keeps_trace, ConsistentRun::play)
         }
-    }
-
-    /// Founds the groups, and lets hours pass in which every other host is down. A group's time stands still there, so
-    /// it goes on from one value or the other, as the next election turns out.
-    fn let_times_part(&mut self) -> Result<(), Violation> {
-        self.go_on_for(3_000_000)?;
-        let idle_us = self.idle_until_us - self.world.now_us;
-        for host in 0..self.world.hosts.len() {
-            match host % 2 {
-                0 => self.world.kill(host, Death::Process, idle_us),
-                _ => self.world.pause(host, idle_us),
-            }
-        }
-        Ok(())
-    }
-
-    fn stop_faults(&mut self) {
-        self.ambushes.clear();
-        self.faults.stop(&mut self.world);
-        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
-    }
-
-    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
-        let until_us = self.world.now_us + us;
-        self.look()?;
-        while let Some(alarm) = self.world.advance(until_us) {
-            match alarm {
-                Some(alarm @ (Alarm::Fault | Alarm::Ring | Alarm::Tend)) if self.world.now_us < self.idle_until_us => {
-                    self.world.schedule(self.idle_until_us, Event::Outside(alarm));
-                }
-                Some(Alarm::Client(client, wait)) => self.clients.on_alarm(client, wait, &mut self.world),
-                Some(Alarm::Fault) => self.on_fault(),
-                Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
-                Some(Alarm::Ring) => self.change_ring(),
-                Some(Alarm::Tend) => self.tend(),
-                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::Leaver(..) | Alarm::Gc) | None => {}
-            }
-            self.look()?;
-            if self.world.trace.steps() > STEPS_MAX {
-                return Violation::new("bounds", format!("the run has taken {STEPS_MAX} steps and goes on"));
-            }
-        }
-        Ok(())
-    }
-
-    fn groups(&self) -> impl Iterator<Item = &Members> {
-        [&self.members].into_iter().chain(self.siblings.values())
-    }
-
-    fn groups_mut(&mut self) -> impl Iterator<Item = &mut Members> {
-        [&mut self.members].into_iter().chain(self.siblings.values_mut())
-    }
-
-    /// The records of each group. After a rescue no log is followed, so they are those on its leader's disk.
-    fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
-        if self.checks_raft {
-            let of_log = |members: &Members| (members.group(), members.records.records.clone());
-            let kept = self.groups().filter(|members| !self.was_replaced(members));
-            return Ok(kept.map(of_log).collect());
-        }
-        let of_leader = |group: GroupId| {
-            let leads = |host: &usize| {
-                let copy = view(*host, group, &self.world).and_then(|view| view.copy);
-                copy.is_some_and(|copy| copy.is_leading && copy.stored == copy.last)
-            };
-            let Some(leader) = self.world.standing(Standing::Wanted).find(leads) else {
-                return Violation::new("rest", format!("{group:?} has no leader that has applied its log"));
-            };
-            let all = self.world.hosts[leader].disk.applied().iter();
-            let own = all.filter(|(key, _)| GroupId::of(key.bucket()) == group);
-            let named = own.map(|(key, record)| (records::name_of(key), records::value_of(record)));
-            Ok((group, named.collect()))
-        };
-        let cluster = self.world.ring.cluster();
-        let groups = cluster.all_groups_of(self.world.setup.called_bucket()).into_iter();
-        (groups
-            .filter(|group| cluster.descriptor(*group).is_some())
-            .map(of_leader))
-        .collect()
-    }
-
-    /// True for the child of a split that was reassigned: it has left the map, and has never committed an entry.
-    fn was_replaced(&self, members: &Members) -> bool {
-        let mapped = self
-            .world
-            .ring
-            .cluster()
-            .all_groups_of(self.world.setup.called_bucket());
-        members.log.is_empty() && !mapped.contains(&members.group())
-    }
-
-    /// True if the loss of a disk could cost some group its majority.
-    fn is_harmed(&self) -> bool {
-        let mut children = self.world.ring.cluster().splits().map(|(_, child, _)| child);
-        let is_harmed = |members: &Members| members.harmed_at.is_some() && !self.was_replaced(members);
-        self.groups().any(is_harmed) || children.any(|child| !self.siblings.contains_key(&child))
-    }
-
-    fn tend(&mut self) {
-        self.operator.tend(&mut self.world);
-        self.note_recoveries();
-        self.look_for_situations();
-    }
-
-    fn note_recoveries(&mut self) {
-        let world = &self.world;
-        let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
-        if self.checks_raft && lost.all(|host| world.is_removed(host)) {
-            self.members.tend(world);
-            self.siblings.values_mut().for_each(|members| members.tend(world));
-        }
-    }
-
-    /// Checks the effects of the last event.
-    fn look(&mut self) -> Result<(), Violation> {
-        while let Some(host) = self.world.take_stepped() {
-            self.shortages.check(host, &mut self.world)?;
-            if !self.checks_raft {
-                continue;
-            }
-            let mut views = BTreeMap::from_iter(views(host, &self.world).into_iter().map(|view| (view.id, view)));
-            for &group in views.keys().filter(|group| **group != self.members.group()) {
-                self.siblings
-                    .entry(group)
-                    .or_insert_with(|| self.members.sibling(group));
-            }
-            let mut changes = Vec::new();
-            for members in [&mut self.members].into_iter().chain(self.siblings.values_mut()) {
-                // A node that has restarted may know an older map.
-                let view = views.remove(&members.group());
-                if view.is_some() || !self.world.setup.is_split() {
-                    let change = members.check(host, view, &mut self.world)?;
-                    changes.extend(change.map(|change| (members.group(), change)));
-                }
-            }
-            changes
-                .into_iter()
-                .for_each(|(group, (before, after))| self.on_change(host, group, before, after));
-            self.interrupt_clearing(host);
-        }
-        for happening in std::mem::take(&mut self.world.happenings) {
-            match happening {
-                Happening::Replied(request, outcome) => {
-                    (self.clients).on_reply(request, &outcome, &mut self.members, &mut self.world)?;
-                }
-                Happening::HungUp(request) => self.clients.on_hung_up(request, &self.members, &mut self.world)?,
-                Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Fails with the property `rest` or `expiry` if it is too early.
-    fn judge(&mut self) -> Result<(), Violation> {
-        self.world.dial();
-        let hosts: Vec<usize> = self.world.standing(Standing::Wanted).collect();
-        for &host in &hosts {
-            if self.world.hosts[host].disk.has_damage() {
-                self.world.scrub(host);
-            }
-        }
-        if self.members.log.is_empty() {
-            W::found(self, hosts[0])?;
-        }
-        self.groups().try_for_each(|members| self.check_rest(members))?;
-        W::judge(self, &hosts)
-    }
-
-    fn check_rest(&self, members: &Members) -> Result<(), Violation> {
-        let world = &self.world;
-        let unrest = members
-            .weakness(members.log.len() as u64, world)
-            .or_else(|| moving::unrest(world));
-        if let Some(why) = unrest.or(bounds::check_rest(world).err().map(|found| found.what)) {
-            return Violation::new("rest", why);
-        }
-        for host in world.standing(Standing::Wanted) {
-            let (disk, is_voter) = (
-                &world.hosts[host].disk,
-                members.voters.1.contains(&world.hosts[host].id),
-            );
-            let has_log = disk
-                .durable()
-                .logs
-                .get(&members.group())
-                .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
-            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == members.group() || !world.setup.is_split();
-            match view(host, members.group(), world).and_then(|view| view.copy) {
-                Some(copy) if is_voter && copy.stored == copy.last => {
-                    members.check_records(host, copy.stored, world)?
-                }
-                None if !has_log && !disk.applied().keys().any(is_own) => {}
-                _ if is_voter => return Violation::new("rest", format!("host {host} has not applied its log")),
-                _ => return Violation::new("rest", format!("host {host} is no replica, and keeps a log or records")),
-            }
-        }
-        Ok(())
+        RunKind::SplitTablesRescue => run_with(plan, world, keeps_trace, |run| {
+            run.play_rescue(ConsistentRun::judge_rescued_tables)
+        }),
+        kind => unreachable!("a run of the kind {kind:?} has no consistent bucket"),
     }
 }

@@ -21,26 +21,26 @@ use torc_core::protocol::wire::encode_frame;
 
 use crate::rng::Rng;
 
-/// Of so many messages one is encoded, to know how long they are.
+/// One message of so many is encoded, to measure their size.
 const MEASURED_ONE_OF: u64 = 16;
 
 /// What the network does to every message.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
-    /// Of a thousand messages so many are lost.
+pub struct LinkQuality {
+    /// How many messages of a thousand are lost.
     pub loss_per_mille: u64,
     /// The shortest and the longest delay, in microseconds.
     pub delay_us: (u64, u64),
 }
 
-impl Weather {
+impl LinkQuality {
     /// Nothing is lost.
-    pub const FAIR: Self = Self {
+    pub const LOSSLESS: Self = Self {
         loss_per_mille: 0,
         delay_us: (200, 20_000),
     };
     /// A fifth is lost.
-    pub const FOUL: Self = Self {
+    pub const LOSSY: Self = Self {
         loss_per_mille: 200,
         delay_us: (200, 20_000),
     };
@@ -48,16 +48,16 @@ impl Weather {
 
 /// A change of what one node believes of another.
 #[derive(Clone, Copy, Debug)]
-pub struct Turn {
+pub struct BeliefChange {
     /// When, in microseconds.
     pub at_us: u64,
-    /// Who believes it.
+    /// The node whose belief has changed.
     pub at: usize,
-    /// Of whom.
+    /// The node that the belief is about.
     pub of: usize,
-    /// What was believed.
+    /// The belief before.
     pub from: Liveness,
-    /// What is.
+    /// The belief now.
     pub to: Liveness,
     pub reason: Reason,
 }
@@ -66,7 +66,7 @@ pub struct Turn {
 struct Host {
     gossip: Option<Gossip>,
     boot: u64,
-    /// Paused until then.
+    /// The node is paused until this time, and its messages wait.
     paused_until_us: u64,
     waiting: Vec<(NodeId, GossipMessage)>,
 }
@@ -107,11 +107,11 @@ impl Ord for Queued {
 
 #[derive(Debug)]
 pub struct GossipSim {
-    pub weather: Weather,
+    pub links: LinkQuality,
     /// The true time, in microseconds.
     pub now_us: u64,
     /// Everything that changed in what the nodes believe.
-    pub turns: Vec<Turn>,
+    pub belief_changes: Vec<BeliefChange>,
     /// Messages sent.
     pub messages: u64,
     hosts: Vec<Host>,
@@ -121,14 +121,16 @@ pub struct GossipSim {
     order: u64,
     rng: Rng,
     seed: u64,
-    measured: (u64, u64),
+    /// How many messages were encoded, to learn their size.
+    measured_messages: u64,
+    measured_bytes: u64,
     index_of: BTreeMap<NodeId, usize>,
 }
 
 impl GossipSim {
-    /// So many nodes, all connected, that have just started.
+    /// A cluster of `nodes` nodes that have just started, and are all connected.
     #[must_use]
-    pub fn new(nodes: usize, weather: Weather, seed: u64) -> Self {
+    pub fn new(nodes: usize, links: LinkQuality, seed: u64) -> Self {
         let host = || Host {
             gossip: None,
             boot: 0,
@@ -136,9 +138,9 @@ impl GossipSim {
             waiting: Vec::new(),
         };
         let mut sim = Self {
-            weather,
+            links,
             now_us: 0,
-            turns: Vec::new(),
+            belief_changes: Vec::new(),
             messages: 0,
             hosts: (0..nodes).map(|_| host()).collect(),
             cuts: BTreeSet::new(),
@@ -146,7 +148,8 @@ impl GossipSim {
             order: 0,
             rng: Rng::new(seed, 4),
             seed,
-            measured: (0, 0),
+            measured_messages: 0,
+            measured_bytes: 0,
             index_of: (0..nodes).map(|index| (node_of(index), index)).collect(),
         };
         for index in 0..nodes {
@@ -172,10 +175,10 @@ impl GossipSim {
         gossip.map_or(Liveness::Suspect, |gossip| gossip.liveness(node_of(of)))
     }
 
-    /// The mean length of a message with all that goes around it, in bytes, and how many a node sends a second.
+    /// The mean length of a message's frame, in bytes.
     #[must_use]
     pub(crate) fn bytes_a_message(&self) -> f64 {
-        self.measured.1 as f64 / self.measured.0.max(1) as f64
+        self.measured_bytes as f64 / self.measured_messages.max(1) as f64
     }
 
     /// Restarts a node.
@@ -197,7 +200,7 @@ impl GossipSim {
         self.hosts[index].gossip = Some(gossip);
         self.hosts[index].waiting.clear();
         self.after(index);
-        // Not all at once.
+        // The nodes' first ticks are spread over a second.
         let at_us = self.now_us + self.rng.below(1_000_000);
         self.schedule(at_us, Event::Tick(index, boot));
     }
@@ -223,7 +226,7 @@ impl GossipSim {
     }
 
     /// Runs the simulation for so long.
-    pub fn go_on_for(&mut self, us: u64) {
+    pub fn run_for(&mut self, us: u64) {
         let until_us = self.now_us + us;
         while self.queue.peek().is_some_and(|next| next.0.at_us <= until_us) {
             let Some(Reverse(Queued { at_us, event, .. })) = self.queue.pop() else {
@@ -295,7 +298,7 @@ impl GossipSim {
                         self.send(index, self.index_of[&node], &message);
                     }
                 }
-                Output::Liveness { node, from, to, reason } => self.turns.push(Turn {
+                Output::Liveness { node, from, to, reason } => self.belief_changes.push(BeliefChange {
                     at_us: self.now_us,
                     at: index,
                     of: self.index_of[&node],
@@ -303,7 +306,7 @@ impl GossipSim {
                     to,
                     reason,
                 }),
-                // What is cut here stays cut on a fresh connection, and whom to route to is not asked here.
+                // A cut here outlasts a new connection, and nothing is routed.
                 Output::Reachable { .. } | Output::Reconnect { .. } => {}
             }
         }
@@ -312,13 +315,13 @@ impl GossipSim {
     fn send(&mut self, from: usize, to: usize, message: &GossipMessage) {
         self.messages += 1;
         if self.messages.is_multiple_of(MEASURED_ONE_OF) {
-            self.measured.0 += 1;
-            self.measured.1 += frame_bytes(message);
+            self.measured_messages += 1;
+            self.measured_bytes += frame_bytes(message);
         }
-        if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.weather.loss_per_mille) {
+        if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.links.loss_per_mille) {
             return;
         }
-        let (least, most) = self.weather.delay_us;
+        let (least, most) = self.links.delay_us;
         let at_us = self.now_us + self.rng.between(least, most);
         self.schedule(at_us, Event::Deliver(from, to, Box::new(message.clone())));
     }
@@ -330,7 +333,7 @@ impl GossipSim {
     }
 }
 
-/// The node of an index: ids as far apart as names make them.
+/// The id of the node with this index. Ids are spread as widely as hashes of names would be.
 fn node_of(index: usize) -> NodeId {
     NodeId((index as u32).wrapping_mul(0x9e37_79b9))
 }

@@ -9,59 +9,76 @@ use torc_core::model::causality::Record;
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
-use crate::history::PutId;
 use crate::history::lookup::Lookup;
+use crate::history::puts::PutId;
 
 #[derive(Debug)]
-pub(crate) struct Key {
+pub(crate) struct KeyHistory {
     pub bucket: Arc<Bucket>,
     /// The replication factor, for telling whether quorums overlap (`Setup::copies`).
     pub n: u8,
     /// The bucket's w, as a number.
     pub w: u8,
-    /// Its record's name.
     pub name: RecordKey,
-    /// As commands name it.
+    /// The key as commands name it.
     pub target: Target,
     /// Hosts of its replicas.
     pub replicas: Vec<usize>,
     /// Hosts of its fallbacks. Where the ring changes, any host may still keep a hint.
     pub fallbacks: Vec<usize>,
-    /// When it got one replica more, and its replicas before that.
-    pub grown: Vec<(u64, Vec<usize>)>,
-    /// Since when one of its replicas is changing.
+    /// Each time that it got more replicas.
+    pub grown: Vec<Growth>,
+    /// Since when one of its replicas is being replaced, in microseconds.
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
-    /// Indexes into them.
     pub lookup: Lookup,
-    /// When a replica last lost something of it.
+    /// When a replica or a fallback last lost a copy of it, in microseconds.
     pub lost_at_us: Option<u64>,
-    /// Records that hosts have cleaned up because they were no replicas, and when.
-    pub cleared_out: Vec<(u64, Arc<Record>)>,
-    /// Hints for removed replicas that these hosts have handed to the other replicas.
-    pub handed_over: Vec<(usize, Arc<Record>)>,
-    /// Client request ids used so far.
+    /// The copies that hosts have deleted because they were no replicas.
+    pub cleared_out: Vec<CleanedUp>,
+    pub handed_over: Vec<HandedOver>,
+    /// How many of its puts had a request id.
     pub request_ids: usize,
-    /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
-    /// theirs may come back.
+    /// The actors that a host has reported as pruned from the key's context, each with that host. Old versions by these
+    /// actors may come back.
     pub pruned: BTreeSet<(usize, ActorId)>,
 }
 
-impl Key {
-    /// Some context of it was pruned.
+/// A moment at which a key got more replicas.
+#[derive(Debug)]
+pub(crate) struct Growth {
+    pub at_us: u64,
+    pub replicas_before: Vec<usize>,
+}
+
+/// A record that a host has deleted because it is no replica of it.
+#[derive(Debug)]
+pub(crate) struct CleanedUp {
+    pub at_us: u64,
+    pub record: Arc<Record>,
+}
+
+/// A hint for a removed replica, which `host` has delivered to the other replicas.
+#[derive(Debug)]
+pub(crate) struct HandedOver {
+    pub host: usize,
+    pub record: Arc<Record>,
+}
+
+impl KeyHistory {
+    /// True if some host has pruned its context.
     #[must_use]
     pub(crate) fn is_pruned(&self) -> bool {
         !self.pruned.is_empty()
     }
 
-    /// Acknowledged means synced.
+    /// True if its bucket acknowledges a write only once that is synced.
     #[must_use]
     pub(crate) fn is_synced(&self) -> bool {
         self.bucket.durability == Durability::Synced && self.bucket.storage == StorageClass::Disk
     }
 
-    /// Keeps siblings.
     #[must_use]
     pub(crate) fn keeps_siblings(&self) -> bool {
         self.bucket.conflict == Conflict::Siblings

@@ -2,11 +2,13 @@
 
 use torc_core::model::quorum::QuorumSize;
 
-use crate::history::keys::Key;
-use crate::history::{History, KeyId, answers_of};
-use crate::world::{World, data_centres};
+use crate::history::History;
+use crate::history::keys::{Growth, KeyHistory};
+use crate::history::puts::KeyId;
+use crate::world::World;
+use crate::world::data_centres::{self, answers_of};
 
-impl Key {
+impl KeyHistory {
     /// How many of its n replicas a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
     #[must_use]
     pub(crate) fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
@@ -14,7 +16,7 @@ impl Key {
             _ if dcs == 1 => answers_of(size, self.n),
             Some(host) => data_centres::asks(size, &self.replicas, host, dcs)
                 .iter()
-                .map(|ask| ask.1)
+                .map(|ask| ask.count)
                 .sum(),
             None => data_centres::least(size, &self.replicas, dcs),
         }
@@ -30,7 +32,7 @@ impl Key {
 }
 
 impl History {
-    /// A key's replicas are those that reads ask. True if they are other nodes than before.
+    /// Updates a key's replicas, which are the nodes that reads ask. True if they are other nodes than before.
     pub(crate) fn follow(&mut self, id: KeyId, world: &World) -> bool {
         let key = &mut self.keys[id];
         let Some(part) = world.ring.part(world.ring.partitions().place_of(&key.name)) else {
@@ -41,14 +43,17 @@ impl History {
         let has_changed =
             before.len() != key.replicas.len() || before.iter().any(|replica| !key.replicas.contains(replica));
         if before.len() < key.replicas.len() {
-            key.grown.push((world.now_us, before.clone()));
+            key.grown.push(Growth {
+                at_us: world.now_us,
+                replicas_before: before,
+            });
         }
         key.fallbacks = match world.setup.ring {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };
-        // A copy was lost after the replica that goes may have been read. That is as if it had been lost after the
-        // change.
+        // A copy that was lost during the change may have been lost after the leaving replica was read. That counts as
+        // a loss after the change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
         key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));
         if has_changed && is_harmed {

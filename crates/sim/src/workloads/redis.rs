@@ -3,8 +3,6 @@
 //! After an unknown outcome it goes on with a new key. Sometimes one clears the whole bucket: then the other's key is
 //! gone as well, unless a command on it was in flight at the same time.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::Wall;
@@ -15,19 +13,24 @@ use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Upda
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
-use crate::history::{Fate, Flush, History, answers_of};
+use crate::history::History;
+use crate::history::puts::{Flush, WriteFate};
 use crate::rng::Rng;
+use crate::setup::FaultKind;
+use crate::workloads::closed_loop::ClosedLoop;
+use crate::world::World;
 use crate::world::clock::EPOCH_MS;
-use crate::world::{Alarm, Event, World};
+use crate::world::data_centres::answers_of;
+use crate::world::events::Alarm;
 
 const CLIENTS: usize = 2;
 const TIMEOUT_MS: u32 = 1_000;
-const PATIENCE_US: u64 = 2_000_000;
-/// A client that has lost track this often has seen enough.
+const GIVE_UP_AFTER_US: u64 = 2_000_000;
+/// A client stops once it has had to give up this many keys.
 const KEYS_MAX: u64 = 40;
-/// All fields there are.
+/// The fields of hashes.
 const FIELDS: [&str; 3] = ["f0", "f1", "f2"];
-/// Decades away.
+/// An expiry that is decades away.
 const FAR: Wall = Wall(EPOCH_MS + 1_000_000_000_000);
 
 /// What a server would answer.
@@ -39,46 +42,43 @@ enum Expected {
 }
 
 #[derive(Debug)]
-struct Busy {
-    request: RequestId,
+struct InFlight {
     host: usize,
     sent_us: u64,
     asked: String,
     expected: Expected,
     after: RedisKey,
-    /// Only that is known of the key, and that much for sure.
+    /// This is the first command on the key since a clear was acknowledged, so the key is certainly absent.
     is_cleared: bool,
-    /// It clears the bucket: which one of the history's.
+    /// If the command clears the bucket, its index in `History::flushes`.
     flush: Option<usize>,
 }
 
 #[derive(Debug, Default)]
 struct Client {
-    wait: u64,
     key: u64,
     model: RedisKey,
-    busy: Option<Busy>,
     told: Vec<String>,
-    /// It was being asked something while another client cleared the bucket.
+    /// The client had a command in flight while another cleared the bucket.
     overlaps: bool,
-    /// It was answered then what only that clear explains.
+    /// A reply that the client got meanwhile, and that is wrong unless that clear was applied.
     doubt: Option<String>,
-    /// The key is gone, whatever else befell the bucket: nothing was asked of it since a clear was acknowledged.
+    /// The key is certainly absent: a clear was acknowledged, and no command on the key was sent since.
     is_cleared: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct RedisClients {
     clients: Vec<Client>,
-    asked: BTreeMap<RequestId, usize>,
+    closed_loop: ClosedLoop<InFlight>,
     bucket: BucketId,
-    /// Only replicas count. In some runs fallbacks count too, and nothing is expected of what is read.
+    /// Only replicas count for quorums. In the other runs fallbacks count too, and replies are not checked.
     is_strict: bool,
-    /// Quorums of replicas that overlap: only then does each read see the write before.
+    /// Requests are strict and their quorums overlap. Only then does each read see the write before.
     is_quorate: bool,
-    /// The same, as long as nobody can tell what became of a clear.
+    /// Replies must match the model: quorums overlap, and no clear has had an unknown outcome.
     is_exact: bool,
-    /// Of each of those quorums.
+    /// The size of the read quorum, and in `w` that of the write quorum.
     r: u8,
     w: u8,
     rng: Rng,
@@ -87,22 +87,23 @@ pub(crate) struct RedisClients {
 }
 
 impl RedisClients {
-    /// Clients that begin soon and stop asking at `until_us`.
+    /// Schedules the clients' first requests. They send none after `until_us`.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
         let n = world.setup.copies(&bucket);
         let mut rng = Rng::new(world.setup.seed, 6);
+        let mut closed_loop = ClosedLoop::new(CLIENTS, Alarm::Redis);
         for client in 0..CLIENTS {
             let at = 400_000 + rng.below(1_000_000);
-            world.schedule(at, Event::Outside(Alarm::Redis(client, 0)));
+            closed_loop.wake_at(client, at, world);
         }
         let is_strict = !world.setup.seed.is_multiple_of(4);
         let is_quorate = is_strict && answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
         Self {
             is_strict,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
-            asked: BTreeMap::new(),
+            closed_loop,
             bucket: bucket.id,
             is_quorate,
             is_exact: is_quorate,
@@ -114,13 +115,13 @@ impl RedisClients {
         }
     }
 
-    /// True once nobody waits for anything.
+    /// True if no client waits for an answer.
     #[must_use]
     pub(crate) fn are_done(&self) -> bool {
-        self.clients.iter().all(|client| client.busy.is_none())
+        self.closed_loop.are_idle()
     }
 
-    /// A client's wait is over.
+    /// A client's pause is over, or it gives up on its request.
     pub(crate) fn on_alarm(
         &mut self,
         client: usize,
@@ -128,13 +129,12 @@ impl RedisClients {
         history: &mut History,
         world: &mut World,
     ) -> Result<(), Violation> {
-        if self.clients[client].wait != wait {
+        if !self.closed_loop.is_current(client, wait) {
             return Ok(());
         }
-        if let Some(busy) = self.clients[client].busy.take() {
-            bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world)?;
-            self.asked.remove(&busy.request);
-            self.on_silence(client, &busy, history, world);
+        if let Some(in_flight) = self.closed_loop.take(client) {
+            bounds::check_time(in_flight.host, in_flight.sent_us, u64::from(TIMEOUT_MS), world)?;
+            self.on_silence(client, &in_flight, history, world);
             self.rest(client, world);
         } else if world.now_us < self.until_us && self.clients[client].key < KEYS_MAX {
             self.ask(client, history, world);
@@ -142,20 +142,20 @@ impl RedisClients {
         Ok(())
     }
 
-    /// A node hung up.
+    /// The node that had a request has died.
     pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
-        if let Some(client) = self.asked.remove(&request) {
-            if let Some(busy) = self.clients[client].busy.take() {
-                self.on_silence(client, &busy, history, world);
+        if let Some(client) = self.closed_loop.client_of(request) {
+            if let Some(in_flight) = self.closed_loop.take(client) {
+                self.on_silence(client, &in_flight, history, world);
             }
             self.rest(client, world);
         }
     }
 
-    /// Nobody can tell what became of what was asked.
-    fn on_silence(&mut self, client: usize, busy: &Busy, history: &mut History, world: &World) {
-        match busy.flush {
-            Some(flush) => self.end_flush(client, flush, Fate::Unknown, history, world),
+    /// A request has got no answer, so its outcome is unknown.
+    fn on_silence(&mut self, client: usize, in_flight: &InFlight, history: &mut History, world: &World) {
+        match in_flight.flush {
+            Some(flush) => self.end_flush(client, flush, WriteFate::Unknown, history, world),
             None => self.start_over(client),
         }
     }
@@ -170,7 +170,7 @@ impl RedisClients {
         }
     }
 
-    /// A node answered; `None` if the request is not one of these.
+    /// Judges an answer; `None` if the request is another workload's.
     pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
@@ -178,18 +178,20 @@ impl RedisClients {
         history: &mut History,
         world: &mut World,
     ) -> Option<Result<(), Violation>> {
-        let client = self.asked.remove(&request)?;
-        let busy = self.clients[client].busy.take()?;
+        let client = self.closed_loop.client_of(request)?;
+        let in_flight = self.closed_loop.take(client)?;
         let judged =
-            bounds::check_time(busy.host, busy.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| match busy.flush {
-                Some(flush) => self.judge_flush(client, flush, outcome, history, world),
-                None => self.judge(client, &busy, outcome),
+            bounds::check_time(in_flight.host, in_flight.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| {
+                match in_flight.flush {
+                    Some(flush) => self.judge_flush(client, flush, outcome, history, world),
+                    None => self.judge(client, &in_flight, outcome),
+                }
             });
         self.rest(client, world);
         Some(judged)
     }
 
-    fn judge(&mut self, client: usize, busy: &Busy, outcome: &Outcome) -> Result<(), Violation> {
+    fn judge(&mut self, client: usize, in_flight: &InFlight, outcome: &Outcome) -> Result<(), Violation> {
         let got = match outcome {
             Outcome::Updated(reply, _) => Expected::Reply(reply.clone()),
             Outcome::View(view, _) => Expected::View(*view.clone()),
@@ -200,19 +202,19 @@ impl RedisClients {
                 }
                 return Ok(());
             }
-            other => return Violation::new("redis", format!("{} was answered {other:?}", busy.asked)),
+            other => return Violation::new("redis", format!("{} was answered {other:?}", in_flight.asked)),
         };
         let this = &mut self.clients[client];
-        this.told.push(format!("{} → {got:?}", busy.asked));
-        let is_sure = self.is_quorate && busy.is_cleared;
-        if (self.is_exact || is_sure) && got != busy.expected {
-            let words = format!("expected {:?} of\n  {}", busy.expected, this.told.join("\n  "));
+        this.told.push(format!("{} → {got:?}", in_flight.asked));
+        let is_sure = self.is_quorate && in_flight.is_cleared;
+        if (self.is_exact || is_sure) && got != in_flight.expected {
+            let words = format!("expected {:?} of\n  {}", in_flight.expected, this.told.join("\n  "));
             if !this.overlaps || is_sure {
                 return Violation::new("redis", words);
             }
             this.doubt.get_or_insert(words);
         }
-        this.model = busy.after.clone();
+        this.model = in_flight.after.clone();
         Ok(())
     }
 
@@ -225,9 +227,9 @@ impl RedisClients {
         world: &World,
     ) -> Result<(), Violation> {
         let fate = match outcome {
-            Outcome::Written(_) => Fate::Acknowledged,
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => Fate::NotApplied,
-            Outcome::Failed(_) => Fate::Unknown,
+            Outcome::Written(_) => WriteFate::Acknowledged,
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => WriteFate::NotApplied,
+            Outcome::Failed(_) => WriteFate::Unknown,
             other => return Violation::new("redis", format!("a clear was answered {other:?}")),
         };
         self.end_flush(client, flush, fate, history, world);
@@ -244,11 +246,11 @@ impl RedisClients {
         }
     }
 
-    fn end_flush(&mut self, client: usize, flush: usize, fate: Fate, history: &mut History, world: &World) {
+    fn end_flush(&mut self, client: usize, flush: usize, fate: WriteFate, history: &mut History, world: &World) {
         history.flushes[flush].fate = fate;
         history.flushes[flush].ended_us = world.now_us;
         match fate {
-            Fate::Acknowledged => {
+            WriteFate::Acknowledged => {
                 for other in 0..self.clients.len() {
                     if self.clients[other].overlaps && other != client {
                         self.start_over(other);
@@ -260,17 +262,16 @@ impl RedisClients {
                     }
                 }
             }
-            Fate::NotApplied => {}
-            // It may hide, at any time from now on, whatever is stamped by a slower clock.
-            Fate::Unknown | Fate::Pending => self.is_exact = false,
+            WriteFate::NotApplied => {}
+            // The clear may be applied at any later time, and hide whatever a slower clock has stamped.
+            WriteFate::Unknown | WriteFate::Pending => self.is_exact = false,
         }
-        let is_flushing = |client: &Client| client.busy.as_ref().is_some_and(|busy| busy.flush.is_some());
-        if !self.clients.iter().any(is_flushing) {
+        if !(0..CLIENTS).any(|client| self.is_flushing(client)) {
             self.clients.iter_mut().for_each(|client| client.overlaps = false);
         }
     }
 
-    /// Nobody can tell what the key holds: the next one.
+    /// Goes on with a new key, since the value of the old one is unknown.
     fn start_over(&mut self, client: usize) {
         let this = &mut self.clients[client];
         this.key += 1;
@@ -278,10 +279,16 @@ impl RedisClients {
         this.told.clear();
         this.doubt = None;
         this.is_cleared = false;
-        // What is under way concerns the old key, unless it clears them all.
-        if let Some(busy) = this.busy.take_if(|busy| busy.flush.is_none()) {
-            self.asked.remove(&busy.request);
+        // A command in flight is about the old key, so its answer is ignored. That of a clear still matters.
+        if !self.is_flushing(client) {
+            self.closed_loop.take(client);
         }
+    }
+
+    fn is_flushing(&self, client: usize) -> bool {
+        self.closed_loop
+            .details_of(client)
+            .is_some_and(|in_flight| in_flight.flush.is_some())
     }
 
     fn key(&self, client: usize) -> String {
@@ -290,13 +297,7 @@ impl RedisClients {
 
     fn rest(&mut self, client: usize, world: &mut World) {
         let at = world.now_us + 1 + self.rng.log_between(0, world.setup.load.think_us_max);
-        self.wait(client, at, world);
-    }
-
-    fn wait(&mut self, client: usize, at_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let wait = self.clients[client].wait;
-        world.schedule(at_us, Event::Outside(Alarm::Redis(client, wait)));
+        self.closed_loop.wake_at(client, at, world);
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
@@ -306,7 +307,7 @@ impl RedisClients {
             return;
         }
         let host = self.rng.index(world.hosts.len());
-        let has_jumps = world.setup.faults.contains(&crate::setup::FaultKind::ClockJump);
+        let has_jumps = world.setup.faults.contains(&FaultKind::ClockJump);
         let key = self.key(client);
         let target = Target {
             bucket: self.bucket,
@@ -348,8 +349,8 @@ impl RedisClients {
         let is_cleared = std::mem::take(&mut self.clients[client].is_cleared);
         self.begin(
             client,
-            Busy {
-                request,
+            request,
+            InFlight {
                 host,
                 sent_us,
                 asked,
@@ -380,19 +381,19 @@ impl RedisClients {
         history.flushes.push(Flush {
             started_us: sent_us,
             ended_us: sent_us,
-            fate: Fate::Pending,
+            fate: WriteFate::Pending,
             r: self.r,
             w: self.w,
             is_strict: self.is_strict,
             is_void: false,
         });
         for other in (0..self.clients.len()).filter(|&other| other != client) {
-            self.clients[other].overlaps |= self.clients[other].busy.is_some();
+            self.clients[other].overlaps |= self.closed_loop.request_of(other).is_some();
         }
         self.begin(
             client,
-            Busy {
-                request,
+            request,
+            InFlight {
                 host,
                 sent_us,
                 asked: String::new(),
@@ -405,16 +406,12 @@ impl RedisClients {
         );
     }
 
-    fn begin(&mut self, client: usize, busy: Busy, world: &mut World) {
-        let flushes = |other: &(usize, &Client)| {
-            other.0 != client && other.1.busy.as_ref().is_some_and(|busy| busy.flush.is_some())
-        };
-        let overlaps = self.clients.iter().enumerate().any(|other| flushes(&other));
+    fn begin(&mut self, client: usize, request: RequestId, in_flight: InFlight, world: &mut World) {
+        let overlaps = (0..CLIENTS).any(|other| other != client && self.is_flushing(other));
         self.clients[client].overlaps |= overlaps;
-        let give_up_us = busy.sent_us + u64::from(TIMEOUT_MS) * 1_000 + PATIENCE_US;
-        self.asked.insert(busy.request, client);
-        self.clients[client].busy = Some(busy);
-        self.wait(client, give_up_us, world);
+        let give_up_us = in_flight.sent_us + u64::from(TIMEOUT_MS) * 1_000 + GIVE_UP_AFTER_US;
+        self.closed_loop.note_sent(client, Some(request), in_flight);
+        self.closed_loop.wake_at(client, give_up_us, world);
     }
 
     fn draw(&mut self, has_jumps: bool) -> Update {

@@ -7,16 +7,17 @@ use torc_core::protocol::effect::ARRIVING_MS;
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::encode_frame;
 
+use crate::world::World;
+use crate::world::events::Event;
 use crate::world::sending::Parcel;
-use crate::world::{Event, World};
 
-/// The same for each direction of each link.
+/// The bandwidth, which each direction of each link has for itself.
 #[derive(Debug)]
 pub(crate) struct Bandwidth {
     bytes_per_ms: u64,
     /// By sender and receiver: when all that was sent so far has arrived, in microseconds.
     busy_until_us: BTreeMap<(usize, usize), u64>,
-    /// What all links were given.
+    /// The bytes that were sent on all links together.
     pub sent_bytes: u64,
 }
 

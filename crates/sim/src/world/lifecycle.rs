@@ -1,4 +1,4 @@
-//! Host lifecycle: how hosts start, stop, crash, pause and connect to one another.
+//! Host lifecycle: how hosts start, stop, crash and pause.
 
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
@@ -8,15 +8,19 @@ use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 
+use crate::languages::journal::Journaling;
+use crate::languages::lists::Lists;
+use crate::world::World;
 use crate::world::disk::SyncMode;
+use crate::world::events::Event;
 use crate::world::handshakes::Transport;
 use crate::world::image::{Hints, Image, Records};
 use crate::world::membership::Standing;
 use crate::world::network::End;
-use crate::world::{Event, Happening, Loss, World};
+use crate::world::observations::{LossKind, Observation};
 
-/// How often a stopping host looks whether it is drained before it gives up.
-const DRAIN_TIMES_MAX: u32 = 40;
+/// How often a stopping host checks whether it is drained before it gives up.
+const DRAIN_POLLS_MAX: u32 = 40;
 
 /// How soon a host with an empty disk asks again to be let in, in microseconds.
 const JOIN_AGAIN_US: u64 = 50_000;
@@ -24,13 +28,13 @@ const JOIN_AGAIN_US: u64 = 50_000;
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Death {
-    /// The process alone: the operating system keeps what it was given.
+    /// Only the process dies, so the operating system keeps what it was given.
     Process,
-    /// The machine: what was not synced may be lost.
+    /// The machine loses power, so what was not synced may be lost.
     Machine,
-    /// The machine and its disk.
+    /// The machine dies, and its disk is emptied.
     Wipe,
-    /// The machine; its disk is replaced by an old copy, if there is one.
+    /// The machine dies, and its disk is replaced by an old copy, if there is one.
     Restore,
 }
 
@@ -59,12 +63,12 @@ impl World {
         let image = this.disk.boot(nonce);
         let mut out = Outbox::new();
         let mut languages = torc_txn::Languages::from(torc_redis::Redis::default());
-        if self.setup.has_tables() && self.setup.is_split() {
+        if self.setup.kind.has_tables() && self.setup.kind.is_split() {
             languages = languages.with(torc_dynamodb::DynamoDb);
-        } else if self.setup.has_tables() {
-            languages = languages.with(crate::consistent::tables::Journaling);
-        } else if self.setup.is_split() {
-            languages = torc_txn::Languages::default().with(crate::consistent::split::Lists::default());
+        } else if self.setup.kind.has_tables() {
+            languages = languages.with(Journaling);
+        } else if self.setup.kind.is_split() {
+            languages = torc_txn::Languages::default().with(Lists::default());
         }
         let mut node = Node::new(
             seed,
@@ -106,7 +110,7 @@ impl World {
         let at = now_us + self.setup.disk.interval_us;
         self.queue.push_sync(at, host, boot);
         self.tell_health(host);
-        if self.setup.compares_late && now_us < self.setup.hostile_us {
+        if self.setup.pauses_anti_entropy && now_us < self.setup.hostile_us {
             self.pause_work(host, Work::AntiEntropy, true);
         }
         for peer in 0..self.hosts.len() {
@@ -124,10 +128,10 @@ impl World {
         }
     }
 
-    /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the
-    /// newest ring.
+    /// Restarts a host on the old copy of its disk. In a run with ring changes, nothing happens if it has the last disk
+    /// that knows the newest ring.
     pub(crate) fn restore(&mut self, host: usize, down_us: u64) {
-        // A disk that says that its node is alone waits for nobody, and decides anew.
+        // A node whose old disk says that it is the only member would wait for nobody, and commit other entries.
         let old = self.hosts[host]
             .copy
             .as_ref()
@@ -160,14 +164,14 @@ impl World {
             },
         }
         let loss = match death {
-            Death::Restore => Loss::Replaced,
-            Death::Machine if had_lied => Loss::Lied,
-            Death::Machine | Death::Process | Death::Wipe => Loss::Known,
+            Death::Restore => LossKind::Replaced,
+            Death::Machine if had_lied => LossKind::Lied,
+            Death::Machine | Death::Process | Death::Wipe => LossKind::Known,
         };
-        self.hosts[host].has_old_disk |= loss != Loss::Known;
-        self.has_lost_disk |= loss != Loss::Known || death == Death::Wipe;
+        self.hosts[host].has_old_disk |= loss != LossKind::Known;
+        self.has_lost_disk |= loss != LossKind::Known || death == Death::Wipe;
         let hints = self.gone_of(host, hints);
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
@@ -176,26 +180,27 @@ impl World {
         self.leave(host);
     }
 
-    /// Stops a host in order: no more clients, then wait for what is in flight, then the marker.
+    /// Stops a host cleanly: it refuses new clients, waits for what is in flight, and then writes the clean marker.
     pub(crate) fn stop(&mut self, host: usize) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             self.hosts[host].is_closed = true;
             let boot = self.hosts[host].boot;
             self.trace.event(self.now_us, host, || "is being stopped".into());
             self.step(host, Input::Leave);
-            self.schedule(self.now_us, Event::Drain(host, boot, 0));
+            self.schedule(self.now_us, Event::Drain { host, boot, polls: 0 });
         }
     }
 
-    pub(super) fn drain(&mut self, host: usize, boot: u32, times: u32) {
+    pub(super) fn drain(&mut self, host: usize, boot: u32, polls: u32) {
         let this = &self.hosts[host];
         if this.boot != boot || this.node.is_none() {
             return;
         }
         let in_flight = this.node.as_ref().map_or(0, Node::in_flight);
         let is_drained = in_flight == 0 && this.disk.is_idle() && !this.is_paused;
-        if !is_drained && times < DRAIN_TIMES_MAX {
-            self.schedule(self.now_us + 50_000, Event::Drain(host, boot, times + 1));
+        if !is_drained && polls < DRAIN_POLLS_MAX {
+            let polls = polls + 1;
+            self.schedule(self.now_us + 50_000, Event::Drain { host, boot, polls });
             return;
         }
         let before = self.all_believed(host);
@@ -216,11 +221,11 @@ impl World {
         self.trace
             .event(self.now_us, host, || format!("has stopped (clean: {is_clean})"));
         let hints = self.gone_of(host, hints);
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
-            loss: Loss::Known,
+            loss: LossKind::Known,
         });
         self.leave(host);
         let down_us = self.rng.log_between(10_000, 4_000_000);
@@ -236,9 +241,9 @@ impl World {
         self.trace
             .event(self.now_us, host, || format!("gives up {}", corrupt.file));
         self.hosts[host].disk.discard(corrupt);
-        let loss = Loss::Known;
+        let loss = LossKind::Known;
         let hints = Vec::new();
-        self.happenings.push(Happening::Lost {
+        self.observations.push(Observation::Lost {
             host,
             before,
             hints,
@@ -297,7 +302,7 @@ impl World {
         }
     }
 
-    /// A process goes on and finds what has come in meanwhile.
+    /// Resumes a paused process, and hands it the inputs that have come meanwhile.
     pub(crate) fn resume(&mut self, host: usize) {
         if !self.hosts[host].is_paused {
             return;
@@ -325,7 +330,7 @@ impl World {
         self.tell_health(host);
     }
 
-    /// Tells a node how its store is.
+    /// Tells a node its store's health.
     pub(crate) fn tell_health(&mut self, host: usize) {
         let disk = &self.hosts[host].disk;
         let health = StoreHealth {
@@ -336,97 +341,13 @@ impl World {
         self.step(host, Input::StoreHealth(health));
     }
 
-    /// Connects two hosts, if both run and nothing keeps them apart.
-    pub(crate) fn connect(&mut self, a: usize, b: usize) {
-        let both_run = self.hosts[a].node.is_some() && self.hosts[b].node.is_some();
-        if !both_run || self.network.is_severed(a, b) {
-            return;
-        }
-        if self.handshakes.is_some() {
-            self.call_member(a, b);
-            self.call_member(b, a);
-        } else {
-            self.open_link(a, b);
-        }
-    }
-
-    /// Each end hears of the new connection in its own time.
-    pub(super) fn open_link(&mut self, a: usize, b: usize) {
-        self.generation += 1;
-        let generation = self.generation;
-        for (host, peer) in [(a, b), (b, a)] {
-            let at = self.now_us + self.rng.between(100, 30_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, generation, true));
-        }
-    }
-
-    /// Breaks the connection of two hosts; each end hears of it in its own time.
-    pub(crate) fn disconnect(&mut self, a: usize, b: usize) {
-        for (host, peer) in [(a, b), (b, a)] {
-            self.break_end(host, peer);
-        }
-    }
-
-    pub(super) fn on_link(&mut self, host: usize, boot: u32, peer: usize, peer_boot: u32, generation: u32, up: bool) {
-        if self.hosts[host].boot != boot || self.hosts[host].node.is_none() {
-            return;
-        }
-        let end = self.network.end(host, peer);
-        let node = self.hosts[peer].id;
-        if !up {
-            if end.is_up && end.generation == generation {
-                self.network.set_end(
-                    host,
-                    peer,
-                    End {
-                        is_up: false,
-                        generation,
-                    },
-                );
-                self.step(host, Input::Peer { node, up: false });
-            }
-            return;
-        }
-        let is_current = self.hosts[peer].boot == peer_boot && self.hosts[peer].node.is_some();
-        if !is_current
-            || !self.knows(host, peer)
-            || !self.knows(peer, host)
-            || self.network.is_severed(host, peer)
-            || end.generation >= generation
-        {
-            return;
-        }
-        if end.is_up {
-            self.step(host, Input::Peer { node, up: false });
-        }
-        self.network.set_end(
-            host,
-            peer,
-            End {
-                is_up: true,
-                generation,
-            },
-        );
-        self.step(host, Input::Peer { node, up: true });
-    }
-
-    fn break_end(&mut self, host: usize, peer: usize) {
-        let end = self.network.end(host, peer);
-        if end.is_up {
-            let at = self.now_us + self.rng.log_between(500, 2_000_000);
-            let boots = (self.hosts[host].boot, self.hosts[peer].boot);
-            self.schedule(at, Event::Link(host, boots.0, peer, boots.1, end.generation, false));
-        }
-    }
-
-    /// The process is gone: its clients and its peers' connections with it.
+    /// Ends what depended on a host's process: its clients' requests, and its connections.
     fn leave(&mut self, host: usize) {
         self.hosts[host].node = None;
         self.hosts[host].is_paused = false;
         self.hosts[host].inbox.clear();
         for request in std::mem::take(&mut self.hosts[host].requests) {
-            self.happenings.push(Happening::HungUp(request));
+            self.observations.push(Observation::HungUp(request));
         }
         for peer in 0..self.hosts.len() {
             if peer != host {
@@ -437,7 +358,7 @@ impl World {
         }
     }
 
-    /// Which of these hints it no longer keeps as they were.
+    /// The keys of those hints of `before` that the host no longer has unchanged.
     fn gone_of(&self, host: usize, before: Hints) -> Vec<RecordKey> {
         let after = self.hosts[host].disk.believed_hints();
         let gone = before.into_iter().filter(|hint| after.get(&hint.0) != Some(&hint.1));
@@ -449,8 +370,8 @@ impl World {
         self.schedule(self.now_us + down_us, Event::Boot(host, boot));
     }
 
-    /// Everything that a host is believed to hold, damaged records with what they held: a disk that is replaced ends
-    /// the damage, and whoever read around it goes on without knowing what is gone.
+    /// All records that a host is believed to hold. A damaged one counts with what it held: replacing the disk ends the
+    /// damage, and nodes that have read around it never learn what is gone.
     pub(super) fn all_believed(&self, host: usize) -> Records {
         let disk = &self.hosts[host].disk;
         let believed = disk.all_names().into_iter().filter_map(|key| {

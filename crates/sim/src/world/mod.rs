@@ -2,213 +2,66 @@
 //! events in virtual time. Everything that happens follows from the seed.
 
 pub(crate) mod bandwidth;
-pub(crate) mod clients;
 pub(crate) mod clock;
 pub(crate) mod data_centres;
 pub(crate) mod disk;
-pub(crate) mod faults;
+pub(crate) mod events;
 pub(crate) mod handshakes;
+pub(crate) mod host;
 pub(crate) mod image;
 pub(crate) mod lifecycle;
+mod links;
 pub(crate) mod membership;
 pub(crate) mod network;
+pub(crate) mod observations;
+pub(crate) mod presence;
 mod previous_release;
 mod queue;
 pub(crate) mod sending;
 mod storing;
 pub(crate) mod trace;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torc_core::base::id::{NodeId, RequestId, Token};
+use torc_core::base::id::{NodeId, RequestId};
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Ring;
 use torc_core::model::bucket::{Catalog, Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
-use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{HintMemory, StoreError, StoreOp, StoreReply};
-use torc_core::node::Node;
-use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
+use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
+use torc_core::protocol::effect::{Effect, Input, Outbox};
 
-use crate::coverage::{self, Coverage, Situation};
+use crate::coverage::{Coverage, Situation, SplitEvent};
 use crate::rng::Rng;
 use crate::setup::Setup;
-use crate::world::clients::Told;
-use crate::world::clock::Clock;
-use crate::world::disk::{Changed, Disk};
-use crate::world::handshakes::{Handshakes, Transport};
-use crate::world::image::{Image, Records};
+use crate::world::events::{Alarm, Event};
+use crate::world::handshakes::Handshakes;
+use crate::world::host::Host;
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
-use crate::world::queue::Queue;
-use crate::world::sending::Parcel;
+use crate::world::observations::Observation;
+use crate::world::queue::{PeriodicSync, Queue};
 use crate::world::trace::Trace;
-
-/// One machine.
-#[derive(Debug)]
-pub(crate) struct Host {
-    /// Of its node; 0 until it has joined.
-    pub id: NodeId,
-    /// What it is to its operator.
-    pub standing: Standing,
-    /// The running node.
-    pub node: Option<Node>,
-    /// Outlives the node.
-    pub disk: Disk,
-    pub clock: Clock,
-    /// How its process is configured. It counts only in runs with handshakes.
-    pub transport: Transport,
-    /// Its disk has been full at some time.
-    pub was_full: bool,
-    /// What its node has told it for its clients.
-    pub told: Told,
-    /// Counts starts: news for an earlier one is dropped.
-    pub boot: u32,
-    /// The process is paused; what comes in waits.
-    pub is_paused: bool,
-    /// No client is let in: it is being stopped.
-    pub is_closed: bool,
-    /// A node of another cluster gets the writes that are sent to it.
-    pub has_stranger: bool,
-    /// Its pulls and their replies name no rate, as those of release 0.3.0.
-    pub names_no_rates: bool,
-    /// The cluster group's messages reach it so much later, in microseconds.
-    pub hears_late_us: u64,
-    /// When the process was last paused, or started.
-    pub undisturbed_since_us: u64,
-    /// Its disk was replaced by an older copy, or lied.
-    pub has_old_disk: bool,
-    /// An old copy of its disk.
-    pub copy: Option<Image>,
-    /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
-    ring_awaited: u64,
-    inbox: VecDeque<Input>,
-    tick_at_us: u64,
-    requests: BTreeSet<RequestId>,
-}
-
-/// What a host knows of what it has lost.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Loss {
-    /// It rebuilds, or knows that a record is damaged.
-    Known,
-    /// Its disk had lied about syncs: of synced buckets it knows nothing.
-    Lied,
-    /// Its disk is an older copy: it knows nothing until a peer tells it.
-    Replaced,
-}
-
-/// Something that those outside a node can see, or that checkers must know.
-#[derive(Debug)]
-pub(crate) enum Happening {
-    /// A client's request is answered.
-    Replied(RequestId, Outcome),
-    /// The node that had a client's request is gone.
-    HungUp(RequestId),
-    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which
-    /// puts read first.
-    Asked(RecordKey, Arc<Record>),
-    /// A record changed in a store.
-    Applied(usize, Changed),
-    /// A host has stored a hint.
-    Kept(usize, Changed),
-    /// A record was removed from a store; this is what it was.
-    Removed(usize, RecordKey, Arc<Record>),
-    /// A host has dropped a hint.
-    Delivered(usize, HintMemory),
-    /// A host lost some of what it was believed to hold.
-    Lost {
-        host: usize,
-        /// What it was believed to hold.
-        before: Records,
-        /// Hints that it was believed to keep and has lost, as they were.
-        hints: Vec<RecordKey>,
-        /// What it knows of that.
-        loss: Loss,
-    },
-    /// A node's notice to its operator.
-    Noticed(usize, Notice),
-    /// The ring has changed.
-    Moved,
-}
-
-/// What waits in the queue.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// A message arrives.
-    Deliver(usize, NodeId, Parcel),
-    /// A message arrives for the boot that has made its link.
-    DeliverOnLink(usize, u32, NodeId, Parcel),
-    /// Some bytes of a message arrive on a slow link.
-    Arriving(usize, NodeId),
-    /// A node's deadline.
-    Tick(usize, u32),
-    /// A read reaches the store.
-    Read(usize, u32, Token, StoreOp),
-    /// The writer takes what was asked for.
-    Commit(usize, u32),
-    /// A sync is over.
-    Synced(usize, u32),
-    /// One end of a connection hears of it: host, its boot, peer, the peer's boot, generation, up.
-    Link(usize, u32, usize, u32, u32, bool),
-    /// A node ends, because it knows that it was removed.
-    Dismissed(usize),
-    /// A host starts.
-    Boot(usize, u32),
-    /// A paused host goes on.
-    Resume(usize, u32),
-    /// A stopping host looks whether it is drained; how often it has.
-    Drain(usize, u32, u32),
-    /// For whoever drives the world: clients, faults.
-    Outside(Alarm),
-}
-
-/// A timer of something outside the world.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Alarm {
-    /// A client, and which of its waits this is.
-    Client(usize, u64),
-    /// A Redis client, and which of its waits this is.
-    Redis(usize, u64),
-    /// The hot-key workload, and which of its waits this is.
-    HotKeyWorkload(u64),
-    /// A client that leaves its keys for good, and which of its waits this is.
-    Leaver(usize, u64),
-    /// Operators trigger tombstone GC.
-    Gc,
-    /// The ring changes.
-    Ring,
-    /// The operator and the planners look at the cluster.
-    Tend,
-    /// The next fault begins.
-    Fault,
-    /// A fault ends; which one.
-    Repair(usize),
-}
 
 #[derive(Debug)]
 pub(crate) struct World {
-    /// What it was drawn from.
     pub setup: Setup,
-    /// The machines.
     pub hosts: Vec<Host>,
-    /// Between them.
     pub network: Network,
-    /// In runs about access. In others, members link without one.
+    /// Set in runs about access. In other runs, members link without a handshake.
     pub handshakes: Option<Handshakes>,
-    /// What happened so far.
     pub trace: Trace,
     pub coverage: Coverage,
     /// A leader has dropped records of a feed for lack of space, and a checker has agreed.
     pub has_dropped_changes: bool,
-    /// For the driver to look at after each event.
-    pub happenings: Vec<Happening>,
-    /// The buckets that stay, as they were founded.
+    /// What the driver has to check. It takes these after each event.
+    pub observations: Vec<Observation>,
+    /// The setup's buckets, as they were founded. It lacks those that are created later.
     pub catalog: Arc<Catalog>,
-    /// Where keys live, after the last change.
+    /// The newest ring that any node has applied.
     pub ring: Arc<Ring>,
     /// The true time, in microseconds.
     pub now_us: u64,
@@ -222,7 +75,7 @@ pub(crate) struct World {
     next_request: u64,
     generation: u32,
     last_boot_us: Vec<u64>,
-    /// A bit for each host that has taken a step.
+    /// A bit for each host that has taken a step since [`Self::take_stepped`] last returned it.
     stepped: u64,
     /// A disk was lost, replaced by an older copy, or had lied when the power failed.
     pub has_lost_disk: bool,
@@ -231,7 +84,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Hosts that are all about to start.
+    /// Builds a world whose founding members are all about to start.
     #[must_use]
     pub(crate) fn new(setup: Setup, steps_kept: usize) -> Self {
         let mut rng = Rng::new(setup.seed, 3);
@@ -239,7 +92,7 @@ impl World {
         let catalog = Arc::new(Catalog::new(setup.buckets.iter().cloned()));
         let snapshot = founding(&setup);
         let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
-        let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| host(&setup, &mut rng)).collect();
+        let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| Host::new(&setup, &mut rng)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
             (host.id, host.standing) = (member.id, Standing::Wanted);
             let is_founder = member.id == NodeId(1);
@@ -259,7 +112,7 @@ impl World {
             has_dropped_changes: false,
             setup,
             hosts,
-            happenings: Vec::new(),
+            observations: Vec::new(),
             catalog,
             ring,
             now_us: 0,
@@ -293,14 +146,15 @@ impl World {
         self.index_of[&node]
     }
 
-    /// Lets the next event happen, unless it is later than `until_us`; an alarm is handed out.
+    /// Lets the next event happen. Returns `None` if there is none until `until_us`, and moves the time there. An alarm
+    /// is returned to the driver, and any other event gives `Some(None)`.
     pub(crate) fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
-        while let Some((at_us, host, boot)) = self.queue.pop_sync(until_us) {
+        while let Some(PeriodicSync { at_us, host, boot, .. }) = self.queue.pop_sync(until_us) {
             if self.is_boot(host, boot) {
                 self.hosts[host].disk.sync_in_background();
                 self.queue.push_sync(at_us + self.setup.disk.interval_us, host, boot);
             }
-            if !self.happenings.is_empty() {
+            if !self.observations.is_empty() {
                 self.now_us = at_us;
                 return Some(None);
             }
@@ -317,8 +171,8 @@ impl World {
         Some(None)
     }
 
-    /// Notes this for the coverage, if a split is under way.
-    pub(crate) fn split_meets(&mut self, event: coverage::Event) {
+    /// Notes an event for the coverage, if a split is under way.
+    pub(crate) fn split_meets(&mut self, event: SplitEvent) {
         if self.ring.cluster().splits().next().is_some() {
             self.coverage.met.insert(Situation::SplitMeets(event));
         }
@@ -338,7 +192,7 @@ impl World {
         Some(id)
     }
 
-    /// As a running node: a read that needs no step is answered without one.
+    /// Answers a read without a step if the node can, as the server does. True if it was answered.
     fn answer_now(&mut self, host: usize, request: RequestId, command: &Command) -> bool {
         let now = self.hosts[host].clock.now(self.now_us);
         let Host {
@@ -365,14 +219,14 @@ impl World {
         self.hosts[host].disk.current(key, self.class_of(key))
     }
 
-    /// What a host's answers so far let others believe that it holds of a record: what it said was durable; in buffered
-    /// and memory buckets what it applied. Nobody counts on a host that was removed.
+    /// The record that others believe a host to hold, going by its answers: what it has called durable, or in buffered
+    /// and memory buckets what it has applied. `None` for a removed host, on which nobody counts.
     #[must_use]
     pub(crate) fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         self.vouched_for(host, key).filter(|_| !self.is_removed(host))
     }
 
-    /// The same, be it removed or not.
+    /// As [`Self::believed`], but also for a removed host.
     #[must_use]
     pub(crate) fn vouched_for(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         let disk = &self.hosts[host].disk;
@@ -391,7 +245,7 @@ impl World {
         self.kept_for(host, key).map(|(_, record)| record)
     }
 
-    /// The same, with the replica that it is kept for.
+    /// As [`Self::kept`], with the host of the replica that each hint is for.
     pub(crate) fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
         let of_key = hints
@@ -400,14 +254,14 @@ impl World {
         of_key.map(|hint| (self.index_of(hint.0.0), &**hint.1))
     }
 
-    /// True if a host is a replica of a record, or the one that comes or goes.
+    /// True if a host is a replica of a record, or is joining or leaving its replicas.
     #[must_use]
     pub(crate) fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
         self.ring
             .is_replica(self.hosts[host].id, self.ring.partitions().place_of(key))
     }
 
-    /// Where a record's bucket lives.
+    /// Whether a record's bucket is on disk or in memory.
     #[must_use]
     pub(crate) fn class_of(&self, key: &RecordKey) -> StorageClass {
         let bucket = self.catalog.bucket(key.bucket());
@@ -434,7 +288,7 @@ impl World {
                     self.step(host, Input::Tick);
                 }
             }
-            Event::Read(host, boot, token, op) => {
+            Event::Read { host, boot, token, op } => {
                 if self.is_boot(host, boot) {
                     let reply = match &op {
                         _ if self.is_read_lost(host, &op) => StoreReply::Failed(StoreError::Unreadable),
@@ -462,9 +316,7 @@ impl World {
                     self.answer(host, answers);
                 }
             }
-            Event::Link(host, boot, peer, peer_boot, generation, up) => {
-                self.on_link(host, boot, peer, peer_boot, generation, up);
-            }
+            Event::Link(news) => self.on_link(news),
             Event::Dismissed(host) => self.destroy(host),
             Event::Boot(host, boot) => {
                 if self.is_boot(host, boot) {
@@ -476,23 +328,24 @@ impl World {
                     self.resume(host);
                 }
             }
-            Event::Drain(host, boot, times) => self.drain(host, boot, times),
+            Event::Drain { host, boot, polls } => self.drain(host, boot, polls),
             Event::Outside(_) => {}
         }
     }
 
-    /// A host that has taken a step since it was last handed out here.
+    /// Returns a host that has taken a step since this last returned it.
     pub(crate) fn take_stepped(&mut self) -> Option<usize> {
         let host = self.stepped.checked_ilog2()?;
         self.stepped ^= 1 << host;
         Some(host as usize)
     }
 
+    /// True if a host has not restarted since this boot.
     fn is_boot(&self, host: usize, boot: u32) -> bool {
         self.hosts[host].boot == boot
     }
 
-    /// Hands an input to a node, now or when it goes on.
+    /// Hands an input to a host's node. A paused node gets it when it resumes.
     pub(crate) fn step(&mut self, host: usize, input: Input) {
         if self.hosts[host].is_paused {
             self.hosts[host].inbox.push_back(input);
@@ -507,12 +360,12 @@ impl World {
         };
         self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
-        if self.setup.is_split() {
+        if self.setup.kind.is_split() {
             self.coverage.on_input(&input, self.ring.cluster());
         }
         let mut out = std::mem::take(&mut self.outbox);
         match input {
-            // As a running node: with what its store has at hand.
+            // As in the server, these inputs may read the store's cache directly.
             Input::Request(request) => node.request(now, *request, disk, &mut out),
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
             Input::Tick => node.tick(now, disk, &mut out),
@@ -558,53 +411,20 @@ impl World {
                         self.hosts[host].requests.remove(&request),
                         "a request is answered once, by the node that got it"
                     );
-                    self.happenings.push(Happening::Replied(request, outcome));
+                    self.observations.push(Observation::Replied(request, outcome));
                 }
                 Effect::Published { .. } => {}
-                Effect::Presence(update) => self.hosts[host].told.on_update(update),
-                Effect::Topology(topology) => self.hosts[host].told.topology = topology,
+                Effect::Presence(update) => self.hosts[host].client_facts.on_update(update),
+                Effect::Topology(topology) => self.hosts[host].client_facts.topology = topology,
                 Effect::Reconnect { node } => {
                     let peer = self.index_of(node);
                     self.disconnect(host, peer);
                     self.connect(host, peer);
                 }
-                Effect::Notice(notice) => self.happenings.push(Happening::Noticed(host, notice)),
+                Effect::Notice(notice) => self.observations.push(Observation::Noticed(host, notice)),
                 Effect::Ring(ring) => self.on_ring(host, &ring),
             }
         }
         self.outbox = out;
-    }
-}
-
-fn host(setup: &Setup, rng: &mut Rng) -> Host {
-    let skew = rng.below(setup.skew_ms_max + 1) as i64;
-    let drift = rng.below(2 * setup.drift_ppm_max + 1) as i64 - setup.drift_ppm_max as i64;
-    Host {
-        id: NodeId(0),
-        standing: Standing::Spare,
-        node: None,
-        disk: Disk::default(),
-        clock: Clock {
-            offset_ms: skew,
-            drift_ppm: drift,
-            origin_us: 0,
-            booted_us: 0,
-        },
-        transport: Transport::Plain,
-        was_full: false,
-        told: Told::default(),
-        boot: 0,
-        is_paused: false,
-        is_closed: false,
-        has_stranger: false,
-        names_no_rates: false,
-        hears_late_us: 0,
-        undisturbed_since_us: 0,
-        has_old_disk: false,
-        copy: None,
-        ring_awaited: 0,
-        inbox: VecDeque::new(),
-        tick_at_us: u64::MAX,
-        requests: BTreeSet::new(),
     }
 }

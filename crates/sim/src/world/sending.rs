@@ -9,14 +9,13 @@ use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 
-use crate::world::{Event, World};
+use crate::world::World;
+use crate::world::events::Event;
 
-/// A message in flight, as it is or as bytes.
+/// A message in flight. In some runs it is encoded, to test the codec.
 #[derive(Clone, Debug)]
 pub(crate) enum Parcel {
-    /// As it is.
     Envelope(Box<Envelope>),
-    /// As a frame.
     Frame(Bytes),
 }
 
@@ -64,7 +63,11 @@ impl World {
                 continue;
             }
             for (parcel, delay_us) in repeat_n(parcel, arrivals.len()).zip(arrivals) {
-                let event = match self.hosts[to].has_stranger.then(|| strangers_answer(&parcel)).flatten() {
+                let event = match self.hosts[to]
+                    .has_foreign_node
+                    .then(|| foreign_answer(&parcel))
+                    .flatten()
+                {
                     Some(answer) => Event::Deliver(from, node, answer),
                     None => Event::Deliver(to, self.hosts[from].id, parcel),
                 };
@@ -83,8 +86,8 @@ impl World {
     }
 }
 
-/// A node of another cluster acknowledges a write.
-fn strangers_answer(parcel: &Parcel) -> Option<Parcel> {
+/// The acknowledgement that a node of another cluster would send, if the message is a write.
+fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
     let Message::Write(write) = &envelope.message else {
         return None;

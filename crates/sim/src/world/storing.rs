@@ -9,10 +9,12 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Meta, StoreOp, StoreReply};
 use torc_core::protocol::effect::Input;
 
+use crate::world::World;
 use crate::world::disk::SyncMode;
-use crate::world::{Event, Happening, World};
+use crate::world::events::Event;
+use crate::world::observations::Observation;
 
-/// How often a full disk is tried again.
+/// How long a commit waits before it tries a full disk again, in microseconds.
 const FULL_RETRY_US: u64 = 100_000;
 
 impl World {
@@ -28,7 +30,7 @@ impl World {
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
                 let at = self.now_us + self.rng.below(self.setup.disk.read_us_max + 1);
-                self.schedule(at, Event::Read(host, boot, token, op));
+                self.schedule(at, Event::Read { host, boot, token, op });
             }
             StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
                 if self.setup.load.reads_first > 0 {
@@ -53,7 +55,8 @@ impl World {
     fn note_asked(&mut self, op: &StoreOp) {
         for (key, record) in records_of(op) {
             if record.as_siblings().is_some() {
-                self.happenings.push(Happening::Asked(key.clone(), Arc::clone(record)));
+                self.observations
+                    .push(Observation::Asked(key.clone(), Arc::clone(record)));
             }
         }
     }
@@ -94,16 +97,16 @@ impl World {
             self.schedule(at, Event::Synced(host, boot));
         }
         for (key, record) in batch.removed {
-            self.happenings.push(Happening::Removed(host, key, record));
+            self.observations.push(Observation::Removed(host, key, record));
         }
         for changed in batch.kept {
-            self.happenings.push(Happening::Kept(host, changed));
+            self.observations.push(Observation::Kept(host, changed));
         }
         for hint in batch.delivered {
-            self.happenings.push(Happening::Delivered(host, hint));
+            self.observations.push(Observation::Delivered(host, hint));
         }
         for changed in batch.changed {
-            self.happenings.push(Happening::Applied(host, changed));
+            self.observations.push(Observation::Applied(host, changed));
         }
         self.answer(host, batch.answers);
     }

@@ -10,7 +10,7 @@ pub(crate) struct Trace {
     hash: u64,
     steps: u64,
     kept: Option<Vec<VecDeque<String>>>,
-    befell: Vec<String>,
+    incidents: Vec<String>,
     steps_kept: usize,
 }
 
@@ -22,12 +22,12 @@ impl Trace {
             hash: 0xcbf2_9ce4_8422_2325,
             steps: 0,
             kept: (steps_kept > 0).then(|| vec![VecDeque::new(); hosts]),
-            befell: Vec::new(),
+            incidents: Vec::new(),
             steps_kept,
         }
     }
 
-    /// A step begins.
+    /// Records the input with which a step begins.
     pub(crate) fn input(&mut self, at_us: u64, host: usize, input: &Input) {
         self.steps += 1;
         self.fold(at_us);
@@ -38,39 +38,39 @@ impl Trace {
         }
     }
 
-    /// A step asks for something.
+    /// Records an effect of a step.
     pub(crate) fn effect(&mut self, at_us: u64, host: usize, effect: &Effect) {
         self.fold(digest_of_effect(effect));
         if self.kept.is_some() {
             if let Effect::Notice(notice) = effect {
-                self.befalls(at_us, host, &shorten(&format!("{notice:?}")));
+                self.note_incident(at_us, host, &shorten(&format!("{notice:?}")));
             }
             self.say(at_us, host, || format!("▶ {}", shorten(&format!("{effect:?}"))));
         }
     }
 
-    /// Something happens to a node.
+    /// Records something that happens to a host. The hash covers its time and its host, but not its text.
     pub(crate) fn event(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
         self.fold(at_us ^ ((host as u64) << 48));
         if self.kept.is_some() {
             let words = words();
-            self.befalls(at_us, host, &words);
+            self.note_incident(at_us, host, &words);
             self.say(at_us, host, || format!("! {words}"));
         }
     }
 
     /// All that happened to the nodes and all that they noticed, from the start.
     #[must_use]
-    pub(crate) fn befell(&self) -> &[String] {
-        &self.befell
+    pub(crate) fn incidents(&self) -> &[String] {
+        &self.incidents
     }
 
-    fn befalls(&mut self, at_us: u64, host: usize, words: &str) {
-        self.befell
+    fn note_incident(&mut self, at_us: u64, host: usize, words: &str) {
+        self.incidents
             .push(format!("{:>12.6} host {host}: {words}", at_us as f64 / 1e6));
     }
 
-    /// Mixes a number in.
+    /// Mixes a number into the hash.
     pub(crate) fn fold(&mut self, word: u64) {
         self.hash = (self.hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(17);
     }

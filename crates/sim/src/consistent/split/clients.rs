@@ -6,40 +6,46 @@ use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use super::history::entries_in;
-use super::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
-use super::queues::Queues;
-use super::readers::Readers;
-use super::renames::Renames;
-use super::scans::Scans;
-use super::tracker::Tracker;
 use crate::checkers::{Violation, bounds};
-use crate::consistent::BUCKET;
-use crate::consistent::call::{Call, Fate, Shape};
-use crate::consistent::plan::GroupPlan;
-use crate::coverage;
+use crate::consistent::history::call::{Call, CallFate, Shape};
+use crate::consistent::split::history::entries_in;
+use crate::consistent::split::queues::Queues;
+use crate::consistent::split::readers::Readers;
+use crate::consistent::split::renames::Renames;
+use crate::consistent::split::scans::Scans;
+use crate::consistent::split::tracker::Tracker;
+use crate::coverage::SplitEvent;
+use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::setup::kinds::RunKind;
+use crate::workloads::closed_loop::ClosedLoop;
+use crate::world::World;
+use crate::world::events::Alarm;
 
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
-/// More would make the last listing of all keys outlast its job.
+/// With more loose keys, the final listing of all keys would exceed its job's time limit.
 const LOOSE_KEYS_MAX: usize = 200;
+
+/// The list that a client has read last, which its next transaction may watch.
+#[derive(Clone)]
+struct LastRead {
+    list: u8,
+    revision: u64,
+    length: usize,
+}
 
 #[derive(Clone, Default)]
 struct Client {
-    /// Counts its alarms. Only the last one holds.
-    wait: u64,
-    request: Option<RequestId>,
-    /// The list that it has read last, the revision for it, and its length.
-    watch: Option<(u8, u64, usize)>,
+    watch: Option<LastRead>,
     /// The length that the list of its `Unchanged` must have.
     watched: Option<usize>,
 }
 
-pub(in crate::consistent) struct Clients {
-    /// By number.
+pub(in crate::consistent) struct ListClients {
+    /// All calls so far, by number.
     pub calls: Vec<Call>,
     pub(super) jobs: Vec<Script>,
     /// The numbers of calls without an answer.
@@ -53,17 +59,19 @@ pub(in crate::consistent) struct Clients {
     /// The checker's own command, and its outcome once it has ended.
     pub(super) asked: Option<(RequestId, Option<Outcome>)>,
     clients: Vec<Client>,
+    closed_loop: ClosedLoop<()>,
     rng: Rng,
     reads: u64,
     /// The calls that have written loose keys, or tried to.
     puts: Vec<u64>,
 }
 
-impl Clients {
+impl ListClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
-        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
-        let has_queues = !world.setup.has_rescue() && !world.setup.is_about_flushes();
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
+        let has_queues = !world.setup.kind.has_rescue() && world.setup.kind != RunKind::Flushes;
         Self {
             calls: Vec::new(),
             jobs: Vec::new(),
@@ -76,6 +84,7 @@ impl Clients {
             tracker: Tracker::new(plan.first_call_us, world),
             asked: None,
             clients: vec![Client::default(); count],
+            closed_loop,
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
             puts: Vec::new(),
@@ -83,29 +92,35 @@ impl Clients {
     }
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
-    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+    pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
+        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
-        self.clients[client].request = match world.setup.group.as_ref().filter(|_| world.setup.is_about_flushes()) {
+        let request = match world
+            .setup
+            .group
+            .as_ref()
+            .filter(|_| world.setup.kind == RunKind::Flushes)
+        {
             Some(plan) => {
                 let (steps, is_stale) = self.vary(client, steps, plan, world.setup.load.keys as u8);
                 self.send_as(host, steps, is_stale, world)
             }
             None => self.send(host, steps, world),
         };
-        let patience_us = match self.clients[client].request {
+        self.closed_loop.note_sent(client, request, ());
+        let give_up_after_us = match request {
             None => 10_000,
             // Impatient clients may send more transactions than a hot key can serve.
             Some(_) if world.setup.is_calm() => u64::from(TIMEOUT_MS) * 1_000,
             Some(_) => self.rng.between(200_000, 2_000_000),
         };
-        self.wake(client, patience_us, world);
+        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends a transaction; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, steps: Vec<Step>, world: &mut World) -> Option<RequestId> {
         self.send_as(host, steps, false, world)
     }
@@ -127,7 +142,7 @@ impl Clients {
         let shape = if script.may_write() {
             Shape::Transaction(None)
         } else if is_stale {
-            world.split_meets(coverage::Event::StaleRead);
+            world.split_meets(SplitEvent::StaleRead);
             Shape::Stale
         } else {
             Shape::Read
@@ -148,37 +163,40 @@ impl Clients {
         let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
         let (fate, is_explained) = match outcome {
             Outcome::Replies(replies, _) => match answers_in(replies) {
-                Ok(answers) if answers.is_empty() => (Fate::Nil, true),
-                Ok(answers) => (Fate::Ran(0, answers), true),
-                Err(error) => (Fate::NotApplied, is_explained(&error, world)),
+                Ok(answers) if answers.is_empty() => (CallFate::Nil, true),
+                Ok(answers) => (CallFate::Ran(0, answers), true),
+                Err(error) => (CallFate::NotApplied, is_explained(&error, world)),
             },
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => (Fate::NotApplied, !must_serve),
-            _ => (Fate::Unknown, !must_serve),
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => {
+                (CallFate::NotApplied, !must_serve)
+            }
+            _ => (CallFate::Unknown, !must_serve),
         };
-        (call.ended_us, call.fate) = (if fate == Fate::Unknown { u64::MAX } else { world.now_us }, fate);
+        (call.ended_us, call.fate) = (
+            if fate == CallFate::Unknown {
+                u64::MAX
+            } else {
+                world.now_us
+            },
+            fate,
+        );
         if !is_explained {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
-        if self.jobs[call.number].is_flush() && matches!(call.fate, Fate::Ran(..)) {
-            world.split_meets(coverage::Event::Flush);
+        if self.jobs[call.number].is_flush() && matches!(call.fate, CallFate::Ran(..)) {
+            world.split_meets(SplitEvent::Flush);
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
-        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+        if let Some(client) = self.closed_loop.client_of(request) {
             self.clients[client].learn(call, &self.jobs[call.number].steps)?;
             let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.wake(client, think_us, world);
+            self.closed_loop.wake_on_tick(client, think_us, world);
         }
         Ok(())
     }
 
-    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
-    }
-
-    /// In a run about flushes, calls about loose keys and flushes take the place of those about leases, which a flush
-    /// would end early. Says too whether the call may be stale.
+    /// Adapts a call to a run about flushes. Calls about loose keys, and flushes, take the place of those about leases,
+    /// which a flush would end early. Also returns whether the call may be stale.
     fn vary(&mut self, client: usize, steps: Vec<Step>, plan: &GroupPlan, lists: u8) -> (Vec<Step>, bool) {
         let has_lease = matches!(steps[0], Step::Lease(..) | Step::Extend(..));
         if !has_lease && self.rng.percent(75) {
@@ -205,7 +223,7 @@ impl Clients {
         client.watched = None;
         if self.only_reads_at == Some(host) || rng.percent(self.reads) {
             return lists.into_iter().map(Step::Read).collect();
-        } else if let Some((list, revision, length)) = watch.filter(|_| rng.percent(30)) {
+        } else if let Some(LastRead { list, revision, length }) = watch.filter(|_| rng.percent(30)) {
             client.watched = Some(length);
             let other = (list + 1) % count;
             return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
@@ -220,8 +238,8 @@ impl Clients {
                 Step::Append(lists[0]),
             ],
             _ => {
-                let step = |(place, list)| {
-                    if place == 0 || rng.percent(60) {
+                let step = |(position, list)| {
+                    if position == 0 || rng.percent(60) {
                         Step::Append(list)
                     } else {
                         Step::Read(list)
@@ -235,7 +253,7 @@ impl Clients {
 
 impl Client {
     fn learn(&mut self, call: &Call, steps: &[Step]) -> Result<(), Violation> {
-        let Fate::Ran(_, answers) = &call.fate else {
+        let CallFate::Ran(_, answers) = &call.fate else {
             return Ok(());
         };
         let length = |answer: &[i64]| answer.len() / 2 - 1;
@@ -243,13 +261,18 @@ impl Client {
             return Violation::new("watch", format!("its list has changed since it was watched: {call}"));
         }
         if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
-            // WATCH is never stale. A follower knows no locks, so its revision may be above that of a transaction which
-            // has yet to write the list. The list's own revision, as in an `ETag`, holds all the same.
+            // A real WATCH is never stale. A follower knows no locks, so its revision may be above that of a
+            // transaction which has yet to write the list. After a stale read the client so watches from the list's own
+            // revision, as with an `ETag`.
             let revision = match call.shape {
-                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.1),
+                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),
                 _ => answer[1] as u64,
             };
-            self.watch = Some((list, revision, length(answer)));
+            self.watch = Some(LastRead {
+                list,
+                revision,
+                length: length(answer),
+            });
         }
         Ok(())
     }
@@ -257,8 +280,8 @@ impl Client {
 
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
-    if world.setup.has_rescue() && error == "Damaged" {
-        // A survivor may lack records. If none does, the last calls find such an error.
+    if world.setup.kind.has_rescue() && error == "Damaged" {
+        // A survivor may lack records. If none does, the final calls still report such an error.
         return true;
     }
     let network = &world.setup.network;

@@ -5,26 +5,23 @@
 
 use std::collections::BTreeSet;
 
-use super::history::Versions;
-use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
-
-/// All seeds from this one up to those about a split pool have flushes, stale reads, tracking and a restore.
-pub const FLUSH_SEEDS_FROM: u64 = 6_700_000_000;
+use crate::consistent::history::call::{Call, CallFate};
+use crate::consistent::split::history::Versions;
+use crate::languages::lists::{Script, Step};
 
 pub(super) struct Flushes<'a> {
     calls: &'a [Call],
     jobs: &'a [Script],
-    /// Those that ran, each with its revision.
+    /// The flushes that ran, each with its revision.
     ran: Vec<(&'a Call, u64)>,
     /// The lowest revision at which the bucket is known to have had a key.
     filled_at: u64,
 }
 
-/// The one number with which a call about a loose key was answered.
+/// The revision with which a call about a loose key was answered.
 fn revision_in(call: &Call) -> Option<u64> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return None;
     };
     Some(answers[0][0] as u64)
@@ -32,16 +29,16 @@ fn revision_in(call: &Call) -> Option<u64> {
 
 impl<'a> Flushes<'a> {
     pub(super) fn new(calls: &'a [Call], jobs: &'a [Script], versions: &Versions) -> Self {
-        let flushes = versions[0].iter().filter(|(call, _)| jobs[*call].is_flush());
+        let flushes = versions[0].iter().filter(|entry| jobs[entry.call].is_flush());
         let is_loose = |(_, job): &(_, &Script)| matches!(job.steps[0], Step::Put(_) | Step::Get(_));
         let of_loose = (calls.iter().zip(jobs).filter(is_loose)).filter_map(|(call, _)| revision_in(call));
-        let of_lists = versions.iter().flatten().map(|(_, revision)| *revision);
+        let of_lists = versions.iter().flatten().map(|entry| entry.revision);
         let written = of_loose.chain(of_lists).filter(|revision| *revision > 0);
         Self {
             filled_at: written.min().unwrap_or(u64::MAX),
             calls,
             jobs,
-            ran: flushes.map(|(call, revision)| (&calls[*call], *revision)).collect(),
+            ran: flushes.map(|entry| (&calls[entry.call], entry.revision)).collect(),
         }
     }
 
@@ -58,8 +55,8 @@ impl<'a> Flushes<'a> {
     pub(super) fn check_calls(&self) -> Result<(), Violation> {
         for (call, job) in self.calls.iter().zip(self.jobs) {
             match (job.steps[0], &call.fate) {
-                (Step::Put(_), Fate::Ran(_, answers)) => self.check_put(call, answers[0][0] as u64)?,
-                (Step::Get(put), Fate::Ran(_, answers)) => {
+                (Step::Put(_), CallFate::Ran(_, answers)) => self.check_put(call, answers[0][0] as u64)?,
+                (Step::Get(put), CallFate::Ran(_, answers)) => {
                     self.check_get(call, &self.calls[put as usize], answers[0][0] as u64)?;
                 }
                 _ => {}
@@ -68,7 +65,8 @@ impl<'a> Flushes<'a> {
         Ok(())
     }
 
-    /// Backups rely on it: a flush parts the revisions of all groups.
+    /// Checks that a flush separates the revisions of all groups: earlier puts are below it, and later ones above.
+    /// Backups rely on that.
     fn check_put(&self, put: &Call, revision: u64) -> Result<(), Violation> {
         for &(flush, at) in &self.ran {
             let is_too_high = put.ended_us < flush.began_us && revision >= at;
@@ -80,7 +78,7 @@ impl<'a> Flushes<'a> {
         Ok(())
     }
 
-    /// `shown` is the key's revision, or 0 if it was absent.
+    /// Judges a read of a loose key. `shown` is the key's revision, or 0 if it was absent.
     fn check_get(&self, get: &Call, put: &Call, shown: u64) -> Result<(), Violation> {
         let flushes_after = |revision: u64| self.ran.iter().filter(move |(_, at)| *at > revision);
         let problem = match (shown, revision_in(put)) {
@@ -89,7 +87,7 @@ impl<'a> Flushes<'a> {
                 (put.ended_us < get.began_us && !may_be_flushed).then_some("no flush explains that it misses")
             }
             (0, None) => None,
-            _ if put.fate == Fate::NotApplied => Some("it shows the refused"),
+            _ if put.fate == CallFate::NotApplied => Some("it shows the refused"),
             (_, Some(written)) if written != shown => Some("it shows another run of"),
             _ => {
                 let is_flushed = flushes_after(shown).any(|(flush, _)| flush.ended_us < get.began_us);
@@ -99,11 +97,17 @@ impl<'a> Flushes<'a> {
         problem.map_or(Ok(()), |what| Violation::new("flush", format!("{get}: {what} {put}")))
     }
 
-    /// At revision `until`, which is not below the last flush, the bucket has these loose keys.
+    /// Checks that `left` are the loose keys that the bucket must have at revision `until`, which is not below the last
+    /// flush.
     pub(super) fn check_left(&self, left: &BTreeSet<usize>, until: u64) -> Result<(), Violation> {
         let flushed = self.ran.last().map_or(0, |(_, at)| *at);
         let is_put = |call: &&Call| matches!(self.jobs[call.number].steps[0], Step::Put(_));
-        for put in self.calls.iter().filter(is_put).filter(|put| put.fate != Fate::Unknown) {
+        for put in self
+            .calls
+            .iter()
+            .filter(is_put)
+            .filter(|put| put.fate != CallFate::Unknown)
+        {
             let is_due = revision_in(put).is_some_and(|revision| flushed < revision && revision <= until);
             if is_due != left.contains(&put.number) {
                 let state = if is_due { "lost" } else { "there" };

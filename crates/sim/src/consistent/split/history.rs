@@ -3,34 +3,48 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate, Shape};
+use crate::consistent::history::call::{Call, CallFate, Shape};
+use crate::languages::lists::{Script, Step};
 
-/// By list: the calls that have appended to it, each with its revision.
-pub(super) type Versions = Vec<Vec<(usize, u64)>>;
+/// One append to a list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct ListEntry {
+    /// The number of the call that has made it.
+    pub call: usize,
+    pub revision: u64,
+}
+
+/// The entries of each list, by the list's number.
+pub(super) type Versions = Vec<Vec<ListEntry>>;
 /// By list and entry: a time by which its group had applied it, in microseconds. A transaction over several groups is
 /// answered before that.
 pub(super) type Applied = Vec<Vec<u64>>;
 
-pub(super) fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
+/// The entries in an answer about a list. They follow the list's number and a revision.
+pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
     let pairs = answer[2..].chunks(2);
-    pairs.map(|pair| (pair[0] as usize, pair[1] as u64)).collect()
+    pairs
+        .map(|pair| ListEntry {
+            call: pair[0] as usize,
+            revision: pair[1] as u64,
+        })
+        .collect()
 }
 
-/// For a call that has appended to every list.
+/// The lists as a call has seen them that has appended to every one.
 pub(super) fn versions_in(last: &Call) -> Versions {
-    let Fate::Ran(_, answers) = &last.fate else {
+    let CallFate::Ran(_, answers) = &last.fate else {
         unreachable!("it was answered");
     };
     answers.iter().map(|answer| entries_in(answer)).collect()
 }
 
-/// For a history that has been checked.
+/// Works out when each entry had been applied. The history must have passed [`check`].
 pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> Applied {
     let mut applied = Vec::from_iter(versions.iter().map(|entries| vec![u64::MAX; entries.len()]));
     for (call, job) in calls.iter().zip(jobs) {
-        let (Fate::Ran(_, answers), false) = (&call.fate, matches!(call.shape, Shape::Stale)) else {
+        let (CallFate::Ran(_, answers), false) = (&call.fate, matches!(call.shape, Shape::Stale)) else {
             continue;
         };
         for (step, answer) in job.steps.iter().zip(answers) {
@@ -51,12 +65,14 @@ pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> A
 pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
     let (mut appended, mut edges) = (BTreeMap::<usize, Vec<u64>>::new(), BTreeSet::new());
     for entries in versions {
-        (entries.iter()).for_each(|(call, revision)| appended.entry(*call).or_default().push(*revision));
+        for entry in entries {
+            appended.entry(entry.call).or_default().push(entry.revision);
+        }
         for pair in entries.windows(2) {
-            if pair[0].1 >= pair[1].1 {
+            if pair[0].revision >= pair[1].revision {
                 return Violation::new("revisions", format!("they don't rise in a list: {pair:?}"));
             }
-            edges.insert((pair[0].0, pair[1].0));
+            edges.insert((pair[0].call, pair[1].call));
         }
     }
     for (call, job) in calls.iter().zip(jobs) {
@@ -64,9 +80,9 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
         let (due, done) = (job.steps.iter().filter(is_append).count(), appended.get(&call.number));
         let problem = match (&call.fate, done.map_or(0, Vec::len)) {
             (_, count) if count > due => Some(("once", "it ran twice")),
-            (Fate::NotApplied | Fate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
+            (CallFate::NotApplied | CallFate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
             (_, count @ 1..) if count < due => Some(("atomicity", "only a part of it is applied")),
-            (Fate::Ran(..), 0) if due > 0 => Some(("durability", "it is lost")),
+            (CallFate::Ran(..), 0) if due > 0 => Some(("durability", "it is lost")),
             _ => None,
         };
         if let Some((property, what)) = problem {
@@ -80,7 +96,8 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
     }
 }
 
-/// A call comes after the last append that it has seen, and before the next unless it is stale.
+/// Adds the edges of a call's reads: it comes after the last append that it has seen, and before the next unless it is
+/// stale.
 fn add_reads(
     call: &Call,
     job: &Script,
@@ -88,7 +105,7 @@ fn add_reads(
     versions: &Versions,
     edges: &mut BTreeSet<(usize, usize)>,
 ) -> Result<(), Violation> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return Ok(());
     };
     let is_of_list = |(step, _): &(&Step, _)| matches!(step, Step::Read(_) | Step::Append(_) | Step::Chase(..));
@@ -100,12 +117,13 @@ fn add_reads(
                 format!("it has seen what never was, or is lost: {call}"),
             );
         }
-        let (before, next) = (seen.last().filter(|last| last.0 != call.number), all.get(seen.len()));
-        edges.extend(before.map(|before| (before.0, call.number)));
+        let (before, next) = (seen.last().filter(|last| last.call != call.number), all.get(seen.len()));
+        edges.extend(before.map(|before| (before.call, call.number)));
         let next = next.filter(|_| !matches!(call.shape, Shape::Stale));
-        edges.extend(next.map(|next| (call.number, next.0)));
-        // Backups rely on it: the revisions are a serial order too.
-        let is_out_of_order = |own| before.is_some_and(|it| it.1 >= own) || next.is_some_and(|next| next.1 <= own);
+        edges.extend(next.map(|next| (call.number, next.call)));
+        // The revisions must be a serial order too, since backups rely on that.
+        let is_out_of_order =
+            |own| before.is_some_and(|it| it.revision >= own) || next.is_some_and(|next| next.revision <= own);
         if revision.is_some_and(is_out_of_order) {
             return Violation::new(
                 "revisions",
@@ -116,7 +134,8 @@ fn add_reads(
     Ok(())
 }
 
-/// A call that lies on a cycle, or after one. The moments at which calls begin and end are nodes too, in a chain.
+/// Finds a call that lies on a cycle, or after one. Real time enters the graph as a chain of the moments at which calls
+/// begin and end.
 fn find_cycle(calls: &[Call], edges: &BTreeSet<(usize, usize)>) -> Option<usize> {
     let of_call = |call: &Call| [(call.began_us, false, call.number), (call.ended_us, true, call.number)];
     let mut moments = Vec::from_iter(calls.iter().flat_map(of_call));

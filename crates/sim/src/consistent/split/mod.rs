@@ -7,7 +7,6 @@ mod commands;
 mod flushes;
 mod history;
 mod keys;
-mod language;
 mod leases;
 mod pipelines;
 mod queues;
@@ -23,40 +22,26 @@ use std::collections::BTreeSet;
 
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
-use torc_txn::names::{Home, home_of};
-use torc_txn::slots::SlotRange;
 
-pub(super) use self::clients::Clients;
-pub use self::flushes::FLUSH_SEEDS_FROM;
-use self::flushes::Flushes;
-use self::history::Versions;
-pub(crate) use self::language::Lists;
-use self::language::Step;
-pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
-pub use self::pipelines::PIPELINE_SEEDS_FROM;
-pub(super) use self::pipelines::Pipelines;
-use self::queues::{QUEUE_CLIENTS, QUEUES};
-use self::renames::RENAMER;
-pub use self::rescue::RESCUE_SEEDS_FROM;
-use self::scans::SCANNER;
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::tracker::TRACKER;
-use crate::consistent::workload::Workload;
-use crate::consistent::{Run, views};
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::{Call, CallFate};
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::workload::{TRACKER, Workload};
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::Versions;
+use crate::consistent::split::queues::{QUEUE_CLIENTS, QUEUES};
+use crate::consistent::split::renames::RENAMER;
+use crate::consistent::split::scans::SCANNER;
+use crate::languages::lists::Step;
+use crate::setup::consistent::GroupPlan;
+use crate::setup::kinds::RunKind;
 use crate::world::World;
 
-/// How the names of heads, of a group's own record and of its ledger begin.
-pub(super) const HEADS: &[u8] = b"\0\x01H";
-pub(super) const GROUP: &[u8] = b"\0\0C";
-pub(super) const LEDGER: &[u8] = b"\0\0B";
+pub(super) use self::clients::ListClients;
+pub(super) use self::pipelines::Pipelines;
 
-/// All seeds from this one up to those about a split pool simulate a split bucket.
-pub const SEEDS_FROM: u64 = 6_000_000_000;
-
-impl Workload for Clients {
+impl Workload for ListClients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
     }
@@ -71,15 +56,15 @@ impl Workload for Clients {
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         if client == SCANNER {
-            self.scans.go_on(world);
+            self.scans.send_next(world);
         } else if client == TRACKER {
-            self.tracker.go_on(wait as u16, world);
+            self.tracker.send_next(wait as u16, world);
         } else if client == RENAMER {
-            self.renames.go_on(world);
+            self.renames.send_next(world);
         } else if QUEUE_CLIENTS.contains(&client) {
-            self.queues.go_on(client, world);
-        } else if !self.readers.go_on(client, world) {
-            self.go_on(client, wait, world);
+            self.queues.send_next(client, world);
+        } else if !self.readers.send_next(client, world) {
+            self.send_next(client, wait, world);
         }
     }
 
@@ -87,7 +72,7 @@ impl Workload for Clients {
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         if let Some((_, ended)) = self.asked.as_mut().filter(|(request, _)| *request == id) {
@@ -98,17 +83,17 @@ impl Workload for Clients {
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
         self.asked.take_if(|(asked, _)| *asked == request);
         self.end_of_others(request, None, world).map(drop)
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.ask(host, vec![Step::Read(0)]).map(drop)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         run.check_generations()?;
         let last = run.append_to_all(hosts)?;
@@ -127,15 +112,16 @@ impl Workload for Clients {
         let left = left.into_iter().collect::<Result<Vec<_>, _>>()?;
         run.clients.queues.check(&left.concat(), &run.world.setup)?;
         run.check_keys(hosts[0], &versions, left.iter().filter(|left| !left.is_empty()).count())?;
-        if run.world.setup.is_about_flushes() {
+        if run.world.setup.kind == RunKind::Flushes {
             run.check_restore(hosts, &versions)?;
         }
         Ok(())
     }
 }
 
-impl Clients {
-    /// False if the request is about lists and leases. Without an outcome, its node has died.
+impl ListClients {
+    /// Hands an outcome to the special clients; it is `None` if the node has died. False if the request is about lists
+    /// and leases.
     fn end_of_others(
         &mut self,
         id: RequestId,
@@ -150,8 +136,8 @@ impl Clients {
     }
 }
 
-impl Run<Clients> {
-    /// Reads all lists at each host, and gives the number of a call that has then appended to all.
+impl ConsistentRun<ListClients> {
+    /// Reads all lists at each host, and then appends to all in one call. Returns the number of that call.
     fn append_to_all(&mut self, hosts: &[usize]) -> Result<usize, Violation> {
         // In short pages, a read of everything takes more round trips than a job has time for.
         for host in &mut self.world.hosts {
@@ -164,19 +150,20 @@ impl Run<Clients> {
         self.ask(hosts[0], lists.map(Step::Append).collect())
     }
 
-    /// The bucket has the lists, the token of each, the loose keys since the last flush, and so many other keys.
+    /// Checks that the bucket has the lists, the token of each, the loose keys since the last flush, and `others` more
+    /// keys.
     fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
         let keys = self.ask(host, vec![Step::Keys])?;
-        let Fate::Ran(_, answers) = &self.clients.calls[keys].fate else {
+        let CallFate::Ran(_, answers) = &self.clients.calls[keys].fate else {
             unreachable!("it was answered");
         };
         let loose = keys::check(&answers[0], versions, others)?;
         Flushes::new(&self.clients.calls, &self.clients.jobs, versions).check_left(&loose, u64::MAX)
     }
 
-    /// At rest no group has records that a flush has deleted.
+    /// Checks that no group still has records that a flush has deleted.
     fn check_generations(&self) -> Result<(), Violation> {
-        let names = self.groups().flat_map(|members| members.records.records.keys());
+        let names = self.groups().flat_map(|raft| raft.records.records.keys());
         let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));
         if generations.len() > 1 {
             return Violation::new("rest", format!("the groups have the generations {generations:?}"));
@@ -184,10 +171,10 @@ impl Run<Clients> {
         Ok(())
     }
 
-    /// Of the checker's own request; `None` if its node is down.
+    /// Waits for the outcome of the checker's own request; `None` if its node is down.
     fn await_outcome(&mut self) -> Result<Option<Outcome>, Violation> {
         while let Some((_, None)) = self.clients.asked {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         Ok(self.clients.asked.take().and_then(|(_, outcome)| outcome))
     }
@@ -207,38 +194,11 @@ impl Run<Clients> {
         let number = self.clients.calls.len();
         let request = self.clients.send(host, steps, &mut self.world);
         while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         match self.clients.calls.get(number).map(|call| &call.fate) {
-            Some(Fate::Ran(..)) => Ok(number),
+            Some(CallFate::Ran(..)) => Ok(number),
             fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
         }
-    }
-}
-
-impl<W: Workload> Run<W> {
-    /// At rest no split is under way and nothing is locked.
-    pub(super) fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
-        let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
-        match all.find(|view| view.is_filling || view.locks > 0) {
-            Some(view) => Violation::new("rest", format!("{view:?} is still being split, or has locks")),
-            None => Ok(()),
-        }
-    }
-
-    /// Nor has a group a ledger, or records of other slots.
-    pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
-        self.check_unlocked(hosts)?;
-        let cluster = self.world.ring.cluster();
-        for (group, records) in self.records_at_rest()? {
-            // The pool may have stayed whole.
-            let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
-            let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
-            let mut names = records.keys();
-            if let Some(name) = names.find(|name| name.starts_with(LEDGER) || is_foreign(name)) {
-                return Violation::new("rest", format!("the group of {slots} still has {name:?}"));
-            }
-        }
-        Ok(())
     }
 }

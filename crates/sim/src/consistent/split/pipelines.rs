@@ -12,18 +12,17 @@ use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::EarlyReplies;
 use torc_redis::{Job, JobBuilder, RedisJob, Reply};
 
-use super::clients::TIMEOUT_MS;
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Shape};
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::workload::Workload;
-use crate::consistent::{BUCKET, Run};
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::{Call, Shape};
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split::clients::TIMEOUT_MS;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
-/// All seeds from this one up to those about rescues have these clients.
-pub const PIPELINE_SEEDS_FROM: u64 = 6_400_000_000;
 const STREAM: u64 = 4_064;
 const CLIENTS: usize = 3;
 /// One more client has no keys. It reads those of a pipeline that is under way.
@@ -32,7 +31,7 @@ const KEYS_EACH: usize = 6;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// With the number of the write.
+    /// `APPEND` of the number of the write to a key.
     Append(String, u64),
     /// `MSET`, of values that end with the number of the write.
     Set(Vec<(String, String)>),
@@ -43,7 +42,7 @@ enum Step {
 
 struct Pipeline {
     host: usize,
-    /// The steps whose replies are not taken yet, and the job of them.
+    /// The steps whose replies are still missing. `job` has their commands.
     steps: VecDeque<Step>,
     job: Job,
     early: EarlyReplies,
@@ -147,7 +146,7 @@ impl Workload for Pipelines {
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         let (client, mut pipeline) = self.take_pipeline(id);
@@ -163,21 +162,21 @@ impl Workload for Pipelines {
             self.clients[client].served += usize::from(!matches!(reply, Reply::Error(_)));
             self.learn(client, &step, &reply)?;
         }
-        self.go_on(client, pipeline, world);
+        self.send_next(client, pipeline, world);
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         let (client, pipeline) = self.take_pipeline(request);
         self.end_pipeline(client, &pipeline, world);
         Ok(())
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.read_own(0, host)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         (0..CLIENTS).try_for_each(|client| run.read_own(client, hosts[client % hosts.len()]))?;
         run.clients.check_moments()
@@ -222,14 +221,14 @@ impl Pipelines {
             job: job.finish(),
             early: EarlyReplies::default(),
             request: None,
-            // With few bytes, some groups end early.
+            // With a small limit on replies, some groups end their part early.
             replies_bytes_max: self.rng.pick(&[64, 512, 1 << 16]),
         };
-        self.go_on(client, pipeline, world);
+        self.send_next(client, pipeline, world);
     }
 
     /// Sends the commands that have no reply yet.
-    fn go_on(&mut self, client: usize, mut pipeline: Pipeline, world: &mut World) {
+    fn send_next(&mut self, client: usize, mut pipeline: Pipeline, world: &mut World) {
         if pipeline.steps.is_empty() {
             return self.end_pipeline(client, &pipeline, world);
         }
@@ -255,7 +254,7 @@ impl Pipelines {
         }
     }
 
-    /// The writes that are left may have run.
+    /// Ends a pipeline. Its unanswered writes may have run, so their keys become doubtful.
     fn end_pipeline(&mut self, client: usize, pipeline: &Pipeline, world: &mut World) {
         self.doubtful.extend(pipeline.steps.iter().flat_map(Step::written_keys));
         if client != OBSERVER {
@@ -307,7 +306,8 @@ impl Pipelines {
         Ok(())
     }
 
-    /// In the order of the connection, whoever sees a write sees all that its client has sent before.
+    /// Checks what the observer has seen. If pipelines keep the order of their connection, whoever sees a write sees
+    /// all that its client has sent before.
     fn check_moments(&self) -> Result<(), Violation> {
         let numbers_in = |value: &str| BTreeSet::<u64>::from_iter(value.split(',').flat_map(str::parse));
         for moment in self.moments.iter().filter(|_| !self.by_key) {
@@ -325,7 +325,7 @@ impl Pipelines {
     }
 }
 
-impl Run<Pipelines> {
+impl ConsistentRun<Pipelines> {
     /// The client reads each of its keys, and the replies are checked as all others are.
     fn read_own(&mut self, client: usize, host: usize) -> Result<(), Violation> {
         self.await_pipeline(client)?;
@@ -341,7 +341,7 @@ impl Run<Pipelines> {
 
     fn await_pipeline(&mut self, client: usize) -> Result<(), Violation> {
         while self.clients.clients[client].pipeline.is_some() {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         Ok(())
     }

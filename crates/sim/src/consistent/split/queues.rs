@@ -7,33 +7,50 @@ use std::ops::RangeInclusive;
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
-use super::clients::TIMEOUT_MS;
-use super::commands::{reply_in, send, words_in};
 use crate::checkers::Violation;
-use crate::coverage;
+use crate::consistent::split::clients::TIMEOUT_MS;
+use crate::consistent::split::commands::{reply_in, send, words_in};
+use crate::coverage::SplitEvent;
 use crate::rng::Rng;
 use crate::setup::Setup;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
-/// Their numbers in alarms. The first is the producer.
+/// The numbers of these clients in alarms. The first is the producer.
 pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;
 pub(super) const QUEUES: [&str; 3] = ["queue0", "queue1", "queue2"];
 const STREAM: u64 = 4_048;
 /// A consumer waits until so many microseconds after the last fault.
 const WAIT_US: u64 = 20_000_000;
-/// The groups serve again so long after it.
+/// The groups serve again this many microseconds after the last fault.
 const RECOVERY_US: u64 = 10_000_000;
 
 pub(super) struct Queues {
     rng: Rng,
-    /// Each with its client and host.
-    open: BTreeMap<RequestId, (usize, usize, Asked)>,
-    /// By element: its queue, and when it was acknowledged.
-    pushes: Vec<(&'static str, Option<u64>)>,
-    /// The answered ones, each with when that was, and its element.
-    pops: Vec<(Pop, u64, Option<usize>)>,
+    open: BTreeMap<RequestId, Sent>,
+    /// By element.
+    pushes: Vec<Push>,
+    pops: Vec<AnsweredPop>,
     /// The pops that may have taken an element, and have not said which.
     unknown: usize,
+}
+
+struct Sent {
+    client: usize,
+    host: usize,
+    asked: Asked,
+}
+
+struct Push {
+    queue: &'static str,
+    acknowledged_us: Option<u64>,
+}
+
+struct AnsweredPop {
+    pop: Pop,
+    ended_us: u64,
+    /// `None` if the pop has timed out.
+    element: Option<usize>,
 }
 
 enum Asked {
@@ -49,7 +66,7 @@ struct Pop {
 }
 
 impl Queues {
-    /// They call in one run of three, if `may_call`.
+    /// Schedules the clients in one run of three, if `may_call`.
     pub(super) fn new(may_call: bool, first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if may_call && rng.percent(33) {
@@ -64,17 +81,20 @@ impl Queues {
         }
     }
 
-    pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
-        if self.open.values().any(|(_, _, asked)| matches!(asked, Asked::Pop(_))) {
-            world.split_meets(coverage::Event::Waiter);
+        if self.open.values().any(|sent| matches!(sent.asked, Asked::Pop(_))) {
+            world.split_meets(SplitEvent::Waiter);
         }
         let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
         let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {
             let element = self.pushes.len();
-            self.pushes.push((queue, None));
+            self.pushes.push(Push {
+                queue,
+                acknowledged_us: None,
+            });
             (format!("RPUSH {queue} {element}"), 0, Asked::Push(element))
         } else {
             let mut queues = vec![queue];
@@ -93,7 +113,7 @@ impl Queues {
             )
         };
         match send(host, &command, wait_ms, world) {
-            Some(request) => drop(self.open.insert(request, (client, host, asked))),
+            Some(request) => drop(self.open.insert(request, Sent { client, host, asked })),
             None => self.rest(client, world),
         }
     }
@@ -103,50 +123,64 @@ impl Queues {
         world.schedule(at_us, Event::Outside(Alarm::Client(client, 0)));
     }
 
-    /// False if the request is another client's.
+    /// Judges an outcome. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,
         outcome: Option<&Outcome>,
         world: &mut World,
     ) -> Result<bool, Violation> {
-        let Some((client, host, asked)) = self.open.remove(&id) else {
+        let Some(Sent { client, host, asked }) = self.open.remove(&id) else {
             return Ok(false);
         };
         self.rest(client, world);
         match (asked, reply_in(outcome, host, world)?) {
-            (Asked::Push(element), reply) => self.pushes[element].1 = reply.map(|_| world.now_us),
+            (Asked::Push(element), reply) => self.pushes[element].acknowledged_us = reply.map(|_| world.now_us),
             (Asked::Pop(..), None) => self.unknown += 1,
             (Asked::Pop(pop), Some(reply)) => {
                 let element = words_in(&reply).pop().map(|word| element_in(&word));
                 if element.is_none() && world.now_us < pop.began_us + pop.wait_ms * 999 {
                     return Violation::new("queues", format!("{pop:?} has given up early"));
                 }
-                self.pops.push((pop, world.now_us, element));
+                self.pops.push(AnsweredPop {
+                    pop,
+                    ended_us: world.now_us,
+                    element,
+                });
             }
         }
         Ok(true)
     }
 
-    /// `left` is what the queues have in the end.
+    /// Judges all pushes and pops. `left` is what the queues have in the end.
     pub(super) fn check(&self, left: &[String], setup: &Setup) -> Result<(), Violation> {
         let (left, mut seen) = (
             Vec::from_iter(left.iter().map(|word| element_in(word))),
             BTreeSet::new(),
         );
-        let taken = self.pops.iter().filter_map(|(.., element)| element.as_ref());
+        let taken = self.pops.iter().filter_map(|pop| pop.element.as_ref());
         if let Some(element) = taken.chain(&left).find(|element| !seen.insert(**element)) {
             return Violation::new("queues", format!("element {element} is there twice"));
         }
-        let acknowledged = (0..).zip(&self.pushes).filter(|(_, push)| push.1.is_some());
+        let acknowledged = (0..)
+            .zip(&self.pushes)
+            .filter(|(_, push)| push.acknowledged_us.is_some());
         let lost = Vec::from_iter(acknowledged.map(|(element, _)| element).filter(|it| !seen.contains(it)));
         if lost.len() > self.unknown {
             return Violation::new("queues", format!("{} failed pops have lost {lost:?}", self.unknown));
         }
         let calm_from_us = u64::from(!setup.is_calm()) * (setup.hostile_us + RECOVERY_US);
-        for (pop, ended_us, taken) in &self.pops {
+        for AnsweredPop {
+            pop,
+            ended_us,
+            element: taken,
+        } in &self.pops
+        {
             let was_due = |element: &&usize| {
-                let (queue, pushed_us) = self.pushes[**element];
+                let Push {
+                    queue,
+                    acknowledged_us: pushed_us,
+                } = self.pushes[**element];
                 let due_us = pushed_us.map(|us| us.max(pop.began_us).max(calm_from_us) + u64::from(TIMEOUT_MS) * 1_000);
                 pop.queues.contains(&queue) && due_us.is_some_and(|due_us| due_us < *ended_us)
             };

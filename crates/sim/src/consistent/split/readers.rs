@@ -11,38 +11,39 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Record, Refusal, Watcher, writes_in};
 use torc_txn::{Head, Name, Replies, names};
 
-use super::history::{Versions, entries_in};
-use super::language::{length_in, list_key, token_of};
 use crate::checkers::Violation;
-use crate::consistent::BUCKET;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::feed::{COPIER, WATCHER};
-use crate::consistent::plan::GroupPlan;
-use crate::coverage::{self, Situation};
+use crate::consistent::history::call::{Call, CallFate};
+use crate::consistent::run::workload::{COPIER, WATCHER};
+use crate::consistent::split::history::{Versions, entries_in};
+use crate::coverage::{Situation, SplitEvent};
+use crate::languages::lists::{length_in, list_key, token_of};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::{BUCKET, GroupPlan};
+use crate::setup::kinds::RunKind;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_046;
-/// Longer than any run.
+/// A retention of the feed that is longer than any run.
 const KEPT_MS: u64 = 3_600_000;
-/// So short that readers often come back just as their next record is deleted.
+/// A retention so short that readers often come back just as their next record is deleted.
 const BRIEFLY_KEPT_MS: u64 = 1_000;
 
 pub(super) struct Readers {
-    /// Each with the time at which it was sent.
+    /// The requests in flight, each with the time at which it was sent.
     requests: BTreeMap<RequestId, (Asked, u64)>,
     rng: Rng,
     kept_ms: u64,
-    /// The last one goes on, unless it has lapsed.
+    /// All watches so far. The last one is still being read, unless it has expired.
     watches: Vec<Watch>,
-    has_lapsed: bool,
+    has_expired: bool,
     opened: Vec<Opened>,
     checkpoints: Vec<Checkpoint>,
-    copy: Copy,
+    copy: BackupCopy,
     backups: Vec<Backup>,
-    /// That of the last backup, with its mark.
-    pub last_copy: Option<(Copy, Mark)>,
+    /// The pages and the feed of the last backup, with its mark.
+    pub last_copy: Option<(BackupCopy, Mark)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -64,14 +65,22 @@ struct Opened {
 struct Watch {
     watcher: Watcher,
     from: u64,
-    /// When its last answered mark was sent, and its last read that reached the end of the feed.
+    /// When the last answered request was sent that keeps the feed on. `current_us` is the same for the last read that
+    /// reached the end of the feed.
     marked_us: u64,
     current_us: u64,
-    /// The revision of each commit with the key and the length of each list in it.
-    seen: Vec<(u64, Bytes, usize)>,
+    seen: Vec<SeenAppend>,
 }
 
-pub(super) struct Copy {
+/// A list that a commit in the feed has changed, with its length afterwards.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct SeenAppend {
+    revision: u64,
+    key: Bytes,
+    length: usize,
+}
+
+pub(super) struct BackupCopy {
     copier: Copier,
     began_us: u64,
     pub pages: Vec<(Name, Bytes)>,
@@ -86,7 +95,7 @@ struct Backup {
     dates: BTreeMap<(Bytes, usize), u64>,
 }
 
-impl Copy {
+impl BackupCopy {
     fn new(began_us: u64, kept_ms: u64) -> Self {
         Self {
             copier: Copier::whole(kept_ms),
@@ -121,24 +130,29 @@ impl Copy {
     }
 }
 
-/// In any generation.
+/// True for the name of a key's head, in any generation.
 fn is_head(name: &[u8]) -> bool {
     name[..2] != [0, 0] && name[2] == b'H'
 }
 
-/// The margin is for the drift of clocks.
+/// True if a pause may have exceeded the feed's retention. The margin is for the drift of clocks.
 fn is_beyond(kept_ms: u64, pause_us: u64) -> bool {
     pause_us >= kept_ms * 990
 }
 
 /// The highest revision in the answers about lists: of a group, as in `Torc-Revision`, or of a write, as in an `ETag`.
 fn revision_shown_by(call: &Call) -> Option<u64> {
-    let Fate::Ran(_, answers) = &call.fate else {
+    let CallFate::Ran(_, answers) = &call.fate else {
         return None;
     };
     // The answer about a lease is one number, and only the checker asks for all keys.
     let of_lists = (answers.iter()).filter(|answer| answer.len() > 1 && !call.about.contains("Keys"));
-    let highest = |answer: &Vec<i64>| entries_in(answer).last().map_or(0, |last| last.1).max(answer[1] as u64);
+    let highest = |answer: &Vec<i64>| {
+        entries_in(answer)
+            .last()
+            .map_or(0, |last| last.revision)
+            .max(answer[1] as u64)
+    };
     of_lists.map(highest).max()
 }
 
@@ -155,11 +169,11 @@ fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
 }
 
 impl Readers {
-    /// Each calls in one run of three. Runs that restore a backup make one more often.
+    /// Schedules the watcher and the backup, each in one run of three. Runs that restore a backup make one more often.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER] {
-            let is_wanted = reader == COPIER && world.setup.is_about_flushes();
+            let is_wanted = reader == COPIER && world.setup.kind == RunKind::Flushes;
             if rng.percent(if is_wanted { 60 } else { 33 }) {
                 let at_us = plan.first_call_us + rng.below(1_000_000);
                 world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
@@ -171,23 +185,23 @@ impl Readers {
             rng,
             kept_ms,
             watches: Vec::new(),
-            has_lapsed: true,
+            has_expired: true,
             opened: Vec::new(),
             checkpoints: Vec::new(),
-            copy: Copy::new(plan.first_call_us, kept_ms),
+            copy: BackupCopy::new(plan.first_call_us, kept_ms),
             backups: Vec::new(),
             last_copy: None,
         }
     }
 
-    /// False if the alarm is another client's.
-    pub(super) fn go_on(&mut self, reader: usize, world: &mut World) -> bool {
+    /// Sends a reader's next request. False if the alarm is another client's.
+    pub(super) fn send_next(&mut self, reader: usize, world: &mut World) -> bool {
         let kept_ms = self.kept_ms;
         let is_kept = |watch: &Watch| world.now_us < watch.marked_us + kept_ms * 1_000 / 3;
         let (asked, job, wait_ms) = match (reader, self.watches.last()) {
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
             (COPIER, _) => (Asked::Copy, self.copy.copier.job(), 0),
-            (WATCHER, Some(watch)) if !self.has_lapsed && is_kept(watch) => match self.rng.below(10) {
+            (WATCHER, Some(watch)) if !self.has_expired && is_kept(watch) => match self.rng.below(10) {
                 0 => (Asked::Open, feed::Call::Open { kept_ms }.job(), 0),
                 1 => {
                     let revision = self.rng.below(watch.watcher.revision() + 1);
@@ -222,7 +236,7 @@ impl Readers {
         world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
     }
 
-    /// False if the request is another client's. Without an outcome, its node has died.
+    /// Judges an outcome, which is `None` if the node has died. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         request: RequestId,
@@ -248,16 +262,16 @@ impl Readers {
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
         let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
-        let may_lapse = is_too_late || world.has_dropped_changes || world.setup.has_rescue();
+        let may_expire = is_too_late || world.has_dropped_changes || world.setup.kind.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
             Err(Refusal::DiskFull) if asked == Asked::Open && world.setup.faults.contains(&FaultKind::DiskFull) => {}
-            Err(Refusal::TooOld { .. }) if may_lapse && asked == Asked::Copy => {
-                self.copy = Copy::new(world.now_us, self.kept_ms);
+            Err(Refusal::TooOld { .. }) if may_expire && asked == Asked::Copy => {
+                self.copy = BackupCopy::new(world.now_us, self.kept_ms);
             }
-            Err(Refusal::TooOld { .. }) if may_lapse => {
-                self.has_lapsed = true;
-                (world.coverage.met).extend(is_too_late.then_some(Situation::WatchLapses));
+            Err(Refusal::TooOld { .. }) if may_expire => {
+                self.has_expired = true;
+                (world.coverage.met).extend(is_too_late.then_some(Situation::WatchExpires));
             }
             Err(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")),
         }
@@ -272,14 +286,15 @@ impl Readers {
             sent_us,
             answered_us: now_us,
         });
-        // The feed must have all that a watch from a fresh revision needs. A short one may just have lost it.
+        // The feed must have all that a watch from a fresh revision needs. With a short retention, it may just have
+        // dropped that.
         let is_rewound = self.kept_ms == KEPT_MS && self.rng.percent(50);
         let from = checkpoint
             .start_for(revision)
             .filter(|_| is_rewound)
             .unwrap_or(revision);
-        let has_lapsed = std::mem::take(&mut self.has_lapsed);
-        match self.watches.last_mut().filter(|_| !has_lapsed) {
+        let has_expired = std::mem::take(&mut self.has_expired);
+        match self.watches.last_mut().filter(|_| !has_expired) {
             Some(watch) => {
                 // The feed may have been off in between.
                 if is_beyond(self.kept_ms, now_us - watch.marked_us) {
@@ -300,12 +315,16 @@ impl Readers {
 
     fn follow(&mut self, replies: &Replies, sent_us: u64, world: &mut World) -> Result<(), Refusal> {
         let watch = self.watches.last_mut().expect("it has read");
-        world.split_meets(coverage::Event::Watch);
+        world.split_meets(SplitEvent::Watch);
         let is_at_edge = sent_us - watch.current_us >= self.kept_ms * 900;
         for commit in watch.watcher.on_replies(replies)? {
             let lists = commit.changes.iter().filter(|change| change.key.ends_with(b"}"));
             let length = |head: &Option<Head>| head.as_ref().map_or(0, length_in);
-            let lists = BTreeSet::from_iter(lists.map(|list| (commit.revision, list.key.clone(), length(&list.head))));
+            let lists = BTreeSet::from_iter(lists.map(|list| SeenAppend {
+                revision: commit.revision,
+                key: list.key.clone(),
+                length: length(&list.head),
+            }));
             watch.seen.extend(lists);
             (world.coverage.met).extend(is_at_edge.then_some(Situation::WatchResumesAtEdge));
         }
@@ -321,9 +340,9 @@ impl Readers {
             Copied::Feed(records, mark) => {
                 self.copy.feed.extend(records);
                 if let Some(mark) = mark {
-                    let done = std::mem::replace(&mut self.copy, Copy::new(now_us, self.kept_ms));
+                    let done = std::mem::replace(&mut self.copy, BackupCopy::new(now_us, self.kept_ms));
                     self.backups.push(done.restored(mark.clone()));
-                    // A copy that a flush or a write has overtaken is the harder one to load.
+                    // Prefer a backup that a flush or a write has overtaken, since that is harder to restore.
                     if !done.feed.is_empty() || self.last_copy.is_none() {
                         self.last_copy = Some((done, mark));
                     }
@@ -337,17 +356,20 @@ impl Readers {
         let mut all = BTreeSet::new();
         for (list, entries) in (0..).zip(versions) {
             let key = Bytes::from(list_key(list));
-            all.extend(
-                (1..)
-                    .zip(entries)
-                    .map(|(length, (_, revision))| (*revision, key.clone(), length)),
-            );
+            all.extend((1..).zip(entries).map(|(length, entry)| SeenAppend {
+                revision: entry.revision,
+                key: key.clone(),
+                length,
+            }));
         }
         for Watch {
             watcher, from, seen, ..
         } in &self.watches
         {
-            let due = Vec::from_iter(all.iter().filter(|it| (from + 1..=watcher.revision()).contains(&it.0)));
+            let due = Vec::from_iter(
+                all.iter()
+                    .filter(|it| (from + 1..=watcher.revision()).contains(&it.revision)),
+            );
             if let Some(at) = (0..due.len().max(seen.len())).find(|at| due.get(*at).copied() != seen.get(*at)) {
                 return Violation::new(
                     "feed",
@@ -360,7 +382,7 @@ impl Readers {
     }
 
     fn check_beginnings(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
-        let appends = Vec::from_iter((versions.iter().flatten()).map(|(call, revision)| (&calls[*call], *revision)));
+        let appends = Vec::from_iter((versions.iter().flatten()).map(|entry| (&calls[entry.call], entry.revision)));
         let missed = |answered_us: u64, start: u64| {
             let mut later = appends.iter().filter(|(call, _)| call.began_us > answered_us);
             later.find(|(_, revision)| *revision <= start)
@@ -392,7 +414,8 @@ impl Readers {
 
 impl Backup {
     fn check(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
-        // A restore to a date takes the changes up to it, so none may be older than what it depends on.
+        // A restore to a date takes the changes up to that date, so no change may be dated before one that it depends
+        // on.
         let mut pairs = self.dates.iter().zip(self.dates.iter().skip(1));
         if let Some(pair) = pairs.find(|(one, next)| one.0.0 == next.0.0 && one.1 > next.1) {
             return Violation::new("backup", format!("the dates of a list fall: {pair:?}"));
@@ -401,11 +424,11 @@ impl Backup {
         for (list, entries) in (0..).zip(versions) {
             let (key, length) = (
                 list_key(list),
-                entries.partition_point(|entry| entry.1 <= self.revision),
+                entries.partition_point(|entry| entry.revision <= self.revision),
             );
             if entries[length..]
                 .iter()
-                .any(|(call, _)| calls[*call].ended_us < self.began_us)
+                .any(|entry| calls[entry.call].ended_us < self.began_us)
             {
                 return Violation::new(
                     "backup",

@@ -4,15 +4,17 @@ use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisReplies, Reply};
 
-use super::commands::send;
-use super::language::MOVING_LEASE_KEYS;
 use crate::checkers::Violation;
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::split::commands::send;
+use crate::languages::lists::MOVING_LEASE_KEYS;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::GroupPlan;
+use crate::setup::kinds::RunKind;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
-/// Its number in alarms.
+/// The number of this client in alarms.
 pub(super) const RENAMER: usize = usize::MAX - 7;
 const STREAM: u64 = 4_049;
 
@@ -23,10 +25,11 @@ pub(super) struct Renames {
 }
 
 impl Renames {
-    /// It calls only in runs with faults: each move lets the lease end a little later.
+    /// Schedules the client in some runs with faults. Each rename lets the lease end a little later, which a run
+    /// without faults does not allow.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (mut rng, setup) = (Rng::new(world.setup.seed, STREAM), &world.setup);
-        let keeps_leases = !setup.has_rescue() && !setup.is_about_flushes();
+        let keeps_leases = !setup.kind.has_rescue() && setup.kind != RunKind::Flushes;
         let is_calling = !setup.faults.is_empty() && keeps_leases && (plan.idle_us > 0 || rng.percent(25));
         if is_calling {
             world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(RENAMER, 0)));
@@ -38,7 +41,7 @@ impl Renames {
         }
     }
 
-    pub(super) fn go_on(&mut self, world: &mut World) {
+    pub(super) fn send_next(&mut self, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -55,7 +58,8 @@ impl Renames {
         world.schedule(at_us, Event::Outside(Alarm::Client(RENAMER, 0)));
     }
 
-    /// False if the request is another client's. Only a faulty disk may keep `RENAME` from reading the lease.
+    /// Judges an outcome: only a faulty disk may keep `RENAME` from reading the lease. False if the request is another
+    /// client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,

@@ -1,9 +1,9 @@
-//! What a [rescue](crate::consistent::rescue) must leave of a split bucket.
+//! What a [rescue](crate::consistent::run::rescue) must leave of a split bucket.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
-//! run. Else writes are lost and transactions torn. Each list must still have all that the last group had of it whose
-//! surviving log knows its slot, the keys must be sound, and revisions above all earlier ones. If a survivor lacked
-//! records, the lists that depend on it are excused, and it must be possible to empty the bucket.
+//! run. Otherwise writes are lost and transactions torn. Each list must then keep what the last group had of it whose
+//! surviving log knows its slot, the set of keys must be consistent, and new revisions must be above all earlier ones.
+//! If a survivor lacked records, the lists that depend on it are excused, and it must be possible to empty the bucket.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +13,16 @@ use torc_txn::Head;
 use torc_txn::groups::slots_in;
 use torc_txn::slots::{SlotRange, slot_of};
 
-use super::clients::Clients;
-use super::history::Versions;
-use super::language::{Script, Step, length_in, list_key};
-use super::{HEADS, history, leases};
 use crate::checkers::Violation;
-use crate::consistent::Run;
-use crate::consistent::call::{Call, Fate};
-use crate::consistent::rescue::Remains;
-use crate::coverage::{Loss, Situation};
-
-/// All seeds from this one up to those about flushes end with a rescue.
-pub const RESCUE_SEEDS_FROM: u64 = 6_500_000_000;
+use crate::consistent::history::call::{Call, CallFate};
+use crate::consistent::record_names::HEADS;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::rescue::Remains;
+use crate::consistent::split::clients::ListClients;
+use crate::consistent::split::history::{self, ListEntry, Versions};
+use crate::consistent::split::leases;
+use crate::coverage::{RescueLoss, Situation};
+use crate::languages::lists::{Script, Step, length_in, list_key};
 
 /// What a group's surviving log has of a list.
 #[derive(Clone, Copy)]
@@ -36,20 +34,20 @@ struct Source {
     has_given: bool,
 }
 
-impl Run<Clients> {
+impl ConsistentRun<ListClients> {
     pub(in crate::consistent) fn judge_rescued_lists(
         &mut self,
         hosts: &[usize],
         remains: &Remains,
     ) -> Result<(), Violation> {
         self.check_lengths(hosts[0], remains)?;
-        if remains.loss() == Loss::Records {
+        if remains.loss() == RescueLoss::Records {
             return self.command(hosts[0], "FLUSHDB").map(drop);
         }
         let last = self.append_to_all(hosts)?;
         let (calls, jobs) = (&self.clients.calls, &self.clients.jobs);
         let versions = history::versions_in(&calls[last]);
-        if remains.loss() == Loss::Nothing {
+        if remains.loss() == RescueLoss::Nothing {
             history::check(calls, jobs, &versions)?;
             leases::check(calls, jobs, false)?;
             self.clients.readers.check(&versions, calls)?;
@@ -59,7 +57,7 @@ impl Run<Clients> {
         self.check_keys(hosts[0], &versions, 0)
     }
 
-    /// Each list can be read, and is no shorter than in the surviving logs.
+    /// Checks that each list can be read, and is no shorter than in the surviving logs.
     fn check_lengths(&mut self, host: usize, remains: &Remains) -> Result<(), Violation> {
         let sources = self.sources(remains);
         let cluster = self.world.ring.cluster();
@@ -96,15 +94,15 @@ impl Run<Clients> {
     /// For each list, the last group that has had its slot, going by the logs that have survived.
     fn sources(&mut self, remains: &Remains) -> BTreeMap<u8, Source> {
         let (cluster, mut logs, mut is_forgotten) = (self.world.ring.cluster(), BTreeMap::new(), false);
-        for members in self.groups() {
-            let (group, committed) = (members.group(), members.log.iter().map(|(entry, _)| entry));
+        for raft in self.groups() {
+            let (group, committed) = (raft.group(), raft.log.iter().map(|it| &it.entry));
             let era = cluster.descriptor(group).map(|descriptor| descriptor.era);
             let log = match remains.kept.get(&group) {
                 Some(kept) => Vec::from_iter(kept),
                 None if era.is_some() && era == remains.eras.get(&group).copied() => committed.collect(),
-                // The cluster group has lost its founding, so no survivor was a member.
+                // The cluster group has lost the entry that founded this group, so no survivor was a member of it.
                 None => {
-                    is_forgotten |= !members.log.is_empty();
+                    is_forgotten |= !raft.log.is_empty();
                     continue;
                 }
             };
@@ -159,18 +157,23 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
     (0..lists).filter_map(source).collect()
 }
 
-/// They rise in each list, and the last append's is above all that were seen before, lost or not.
+/// Checks that revisions rise in each list, and that the last append's is above all that were seen before, lost or not.
 fn check_revisions(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
-    if let Some(entries) = versions.iter().find(|entries| !entries.is_sorted_by(|a, b| a.1 < b.1)) {
+    if let Some(entries) = versions
+        .iter()
+        .find(|entries| !entries.is_sorted_by(|a, b| a.revision < b.revision))
+    {
         return Violation::new("revisions", format!("they don't rise in a list: {entries:?}"));
     }
     for (call, job) in calls.iter().zip(jobs) {
-        let Fate::Ran(_, answers) = &call.fate else { continue };
+        let CallFate::Ran(_, answers) = &call.fate else {
+            continue;
+        };
         for (step, answer) in job.steps.iter().zip(answers) {
             let (Step::Read(list) | Step::Append(list)) = *step else {
                 continue;
             };
-            let revision = |entries: &[(usize, u64)]| entries.last().map(|entry| entry.1);
+            let revision = |entries: &[ListEntry]| entries.last().map(|entry| entry.revision);
             if revision(&history::entries_in(answer)) >= revision(&versions[usize::from(list)]) {
                 return Violation::new("revisions", format!("those after the rescue are not above {call}"));
             }

@@ -10,21 +10,21 @@ use torc_core::protocol::effect::Input;
 use torc_txn::feed::{self, Loader, Mark, Refusal};
 use torc_txn::{Job, Replies};
 
-use super::clients::{Clients, TIMEOUT_MS};
-use super::flushes::Flushes;
-use super::history::{Versions, entries_in};
-use super::language::{Script, Step, answers_in};
-use super::readers::Copy;
-use super::{keys, language};
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::split::clients::{ListClients, TIMEOUT_MS};
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::{ListEntry, Versions, entries_in};
+use crate::consistent::split::keys;
+use crate::consistent::split::readers::BackupCopy;
 use crate::coverage::Situation;
+use crate::languages::lists::{self, Script, Step, answers_in};
 use crate::world::lifecycle::Death;
 
 /// A step of the restore may fail so often. Each crash keeps its node down for a second at most.
 const ATTEMPTS_MAX: u32 = 40;
 
-impl Run<Clients> {
+impl ConsistentRun<ListClients> {
     pub(super) fn check_restore(&mut self, hosts: &[usize], versions: &Versions) -> Result<(), Violation> {
         let Some((copy, mark)) = self.clients.readers.last_copy.take() else {
             return Ok(());
@@ -32,9 +32,10 @@ impl Run<Clients> {
         let bucket = self.hide_bucket(hosts)?;
         self.load(&copy, &mark, bucket, hosts)?;
         let until_mark =
-            |entries: &Vec<(usize, u64)>| entries[..entries.partition_point(|it| it.1 <= mark.revision)].into();
+            |entries: &Vec<ListEntry>| entries[..entries.partition_point(|it| it.revision <= mark.revision)].into();
         let due: Versions = versions.iter().map(until_mark).collect();
-        // What is wrong here stays so, however long the run waits.
+        // A difference is final, so it must not be reported under a property for which the driver waits and tries
+        // again.
         (self.compare(bucket, hosts, &due, mark.revision))
             .or_else(|found| Violation::new("restore", format!("at revision {}: {}", mark.revision, found.what)))
     }
@@ -53,12 +54,12 @@ impl Run<Clients> {
             let holders = cluster.members().filter(|(_, member)| member.capacity > 0);
             let command = cluster.to_create(bucket.clone(), Wanted::Copies(holders.count().min(3) as u8));
             self.world.step(self.rng.pick(hosts), Input::Propose(Box::new(command)));
-            self.go_on_for(500_000)?;
+            self.run_for(500_000)?;
         }
         Violation::new("restore", "its bucket is not created".into())
     }
 
-    fn load(&mut self, copy: &Copy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
+    fn load(&mut self, copy: &BackupCopy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
         let (mut loader, mut batches) = (Loader::new(mark.clone(), None), Vec::new());
         loader.is_split = true;
         for page in copy.pages.chunks(copy.pages.len() / 3 + 1) {
@@ -100,7 +101,7 @@ impl Run<Clients> {
         self.world.coverage.met.insert(situation);
         for list in 0..due.len() as u8 {
             let entries = entries_in(&self.run_step(bucket, Step::Append(list), hosts)?);
-            if entries.last().is_none_or(|(_, revision)| *revision <= mark) {
+            if entries.last().is_none_or(|last| last.revision <= mark) {
                 return Violation::new("restore", format!("list {list} goes on with {entries:?}"));
             }
         }
@@ -109,7 +110,7 @@ impl Run<Clients> {
 
     fn run_step(&mut self, bucket: BucketId, step: Step, hosts: &[usize]) -> Result<Vec<i64>, Violation> {
         let script = Script {
-            number: language::NO_CALL,
+            number: lists::NO_CALL,
             steps: vec![step],
         };
         match answers_in(&self.call_until_answered(bucket, &script.job(), hosts)?) {
@@ -137,14 +138,14 @@ impl Run<Clients> {
                     self.rng.log_between(100, 100_000),
                     self.rng.log_between(1_000, 1_000_000),
                 );
-                self.go_on_for(soon_us)?;
+                self.run_for(soon_us)?;
                 self.world.kill(self.rng.pick(hosts), Death::Machine, down_us);
             }
             last = self.await_outcome()?;
             if let Some(Outcome::Replies(replies, _)) = last {
                 return Ok(replies);
             }
-            self.go_on_for(300_000)?;
+            self.run_for(300_000)?;
         }
         Violation::new("restore", format!("its bucket does not serve: {last:?}"))
     }

@@ -6,22 +6,23 @@ use std::collections::BTreeSet;
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 
-use super::commands::{reply_in, send, words_in};
-use super::history::Versions;
-use super::language::list_key;
 use crate::checkers::Violation;
-use crate::consistent::call::Call;
-use crate::coverage;
+use crate::consistent::history::call::Call;
+use crate::consistent::split::commands::{reply_in, send, words_in};
+use crate::consistent::split::history::{ListEntry, Versions};
+use crate::coverage::SplitEvent;
+use crate::languages::lists::list_key;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
-/// Its number in alarms.
+/// The number of this client in alarms.
 pub(super) const SCANNER: usize = usize::MAX - 3;
 const STREAM: u64 = 4_047;
 
 pub(super) struct Scans {
     rng: Rng,
-    /// With its host.
+    /// The request in flight, with its host.
     request: Option<(RequestId, usize)>,
     cursor: String,
     current: Scan,
@@ -35,7 +36,7 @@ struct Scan {
 }
 
 impl Scans {
-    /// It calls in one run of three.
+    /// Schedules the client, in one run of three.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         if rng.percent(33) {
@@ -50,7 +51,7 @@ impl Scans {
         }
     }
 
-    pub(super) fn go_on(&mut self, world: &mut World) {
+    pub(super) fn send_next(&mut self, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -67,7 +68,7 @@ impl Scans {
         world.schedule(at_us, Event::Outside(Alarm::Client(SCANNER, 0)));
     }
 
-    /// False if the request is another client's.
+    /// Judges an outcome. False if the request is another client's.
     pub(super) fn end(
         &mut self,
         id: RequestId,
@@ -81,7 +82,7 @@ impl Scans {
         let Some(reply) = reply_in(outcome, host, world)? else {
             return Ok(true);
         };
-        world.split_meets(coverage::Event::Scan);
+        world.split_meets(SplitEvent::Scan);
         let mut words = words_in(&reply).into_iter();
         self.cursor = words.next().expect("a page has a cursor");
         if let Some(key) = words.find(|key| !self.current.keys.insert(key.clone())) {
@@ -96,8 +97,7 @@ impl Scans {
 
     pub(super) fn check(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
         for Scan { began_us, keys } in &self.done {
-            let was_there =
-                |entries: &[(usize, u64)]| entries.iter().any(|(call, _)| calls[*call].ended_us < *began_us);
+            let was_there = |entries: &[ListEntry]| entries.iter().any(|entry| calls[entry.call].ended_us < *began_us);
             let mut due = (0..).zip(versions).filter(|(_, entries)| was_there(entries));
             if let Some((list, _)) = due.find(|(list, _)| !keys.contains(&list_key(*list))) {
                 return Violation::new(

@@ -12,27 +12,29 @@ use torc_redis::operations::{self, Changes, Operation};
 use torc_txn::ChangeCursor;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
-use super::clients::TIMEOUT_MS;
-use super::flushes::Flushes;
-use super::history::{Applied, Versions};
-use super::language::list_key;
 use crate::checkers::Violation;
-use crate::consistent::BUCKET;
-use crate::consistent::call::Call;
-use crate::consistent::tracker::TRACKER;
-use crate::coverage;
+use crate::consistent::history::call::Call;
+use crate::consistent::run::workload::TRACKER;
+use crate::consistent::split::clients::TIMEOUT_MS;
+use crate::consistent::split::flushes::Flushes;
+use crate::consistent::split::history::{Applied, Versions};
+use crate::coverage::SplitEvent;
+use crate::languages::lists::list_key;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::BUCKET;
+use crate::setup::kinds::RunKind;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_060;
 
 pub(super) struct Tracker {
     rng: Rng,
-    /// By the first slot of their groups.
+    /// The cursor of each group, by the group's first slot.
     cursors: BTreeMap<u16, ChangeCursor>,
-    /// Each with that slot, and the time at which it was sent.
+    /// The requests in flight, each with its group's first slot and the time at which it was sent.
     requests: BTreeMap<RequestId, (u16, u64)>,
-    /// In the order in which they came.
+    /// All answers, in the order in which they came.
     answers: Vec<Answer>,
 }
 
@@ -40,15 +42,15 @@ struct Answer {
     slots: SlotRange,
     sent_us: u64,
     answered_us: u64,
-    /// `None` for any.
+    /// The changed keys; `None` if any key may have changed.
     keys: Option<Vec<Bytes>>,
 }
 
 impl Tracker {
-    /// It calls in half of the runs about flushes.
+    /// Schedules the tracker, in half of the runs about flushes.
     pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
-        if world.setup.is_about_flushes() && rng.percent(50) {
+        if world.setup.kind == RunKind::Flushes && rng.percent(50) {
             world.schedule(first_call_us, Event::Outside(Alarm::Client(TRACKER, 0)));
         }
         Self {
@@ -60,7 +62,7 @@ impl Tracker {
     }
 
     /// Asks the group that begins at this slot.
-    pub(super) fn go_on(&mut self, first: u16, world: &mut World) {
+    pub(super) fn send_next(&mut self, first: u16, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -84,7 +86,7 @@ impl Tracker {
         world.schedule(at_us, Event::Outside(Alarm::Client(TRACKER, first.into())));
     }
 
-    /// False if the request is another client's. Without an outcome, its node has died.
+    /// Notes an outcome, which is `None` if the node has died. False if the request is another client's.
     pub(super) fn end(&mut self, id: RequestId, outcome: Option<&Outcome>, world: &mut World) -> bool {
         let Some((first, sent_us)) = self.requests.remove(&id) else {
             return false;
@@ -97,7 +99,7 @@ impl Tracker {
             return true;
         };
         if keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
-            world.split_meets(coverage::Event::Tracking);
+            world.split_meets(SplitEvent::Tracking);
         }
         self.cursors.insert(first, next);
         if end < SLOTS && !self.cursors.contains_key(&end) {
@@ -113,7 +115,8 @@ impl Tracker {
         true
     }
 
-    /// A change is told after its call has begun, and at the latest to whoever asks once its group has applied it.
+    /// Checks that each change is reported after its call has begun, and at the latest to the first request that is
+    /// sent once its group has applied it.
     pub(super) fn check(
         &self,
         calls: &[Call],
@@ -124,11 +127,11 @@ impl Tracker {
         for (list, (entries, applied)) in (0..).zip(versions.iter().zip(applied)) {
             let key = Bytes::from(list_key(list));
             let answers = Vec::from_iter((self.answers.iter()).filter(|answer| answer.slots.contains(slot_of(&key))));
-            for (&(number, _), &applied_us) in entries.iter().zip(applied) {
+            for (entry, &applied_us) in entries.iter().zip(applied) {
                 let Some(last) = answers.iter().position(|answer| answer.sent_us > applied_us) else {
                     break;
                 };
-                let (call, is_flush) = (&calls[number], flushes.has_deleted(number));
+                let (call, is_flush) = (&calls[entry.call], flushes.has_deleted(entry.call));
                 let tells =
                     |answer: &&Answer| (answer.keys.as_ref()).is_none_or(|keys| !is_flush && keys.contains(&key));
                 let mut timely = answers[..=last]

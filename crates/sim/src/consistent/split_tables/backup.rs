@@ -1,19 +1,19 @@
-//! The feed is turned on while the pool is empty. In the end it is read as by a later backup, and must give the records
-//! of all tables.
+//! Backup checker for split tables. The feed is turned on while there are no tables. In the end it is read as by an
+//! incremental backup, and must give the records of all tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
 use torc_txn::names::STAMP;
 
-use super::Clients;
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::split_tables::SplitTableClients;
 
-/// Longer than any run.
+/// A retention of the feed that is longer than any run.
 pub(super) const KEPT_MS: u64 = 3_600_000;
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(super) fn check_backup(&mut self, hosts: &[usize]) -> Result<(), Violation> {
         let Some(first) = self.clients.first_mark else {
             return Ok(());
@@ -22,7 +22,7 @@ impl Run<Clients> {
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
             // A group that got its slots again may have lost changes, and says so.
-            if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.has_rescue() {
+            if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.kind.has_rescue() {
                 return Ok(());
             }
             let copied =
@@ -36,7 +36,7 @@ impl Run<Clients> {
         }
         let is_of_table = |name: &[u8]| name[..2] > [0, 1][..] && name != STAMP;
         let mut restored =
-            BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
+            BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("it has written them"));
         restored.retain(|name, record| is_of_table(name) && record.is_some());
         self.await_disks()?;
         // A group may have split since the checks began, and still hold old copies of its child's records.

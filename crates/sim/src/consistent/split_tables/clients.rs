@@ -1,4 +1,4 @@
-//! The clients of a split pool. Each has one request in flight, and repeats it as an SDK does, at any node.
+//! The clients of split tables. Each has one request in flight, and repeats it as an SDK does, at any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,41 +10,45 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Mark};
 use torc_txn::{Job, Replies};
 
-use super::Items;
-use super::backup::KEPT_MS;
-use super::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Shape};
-use crate::consistent::plan::GroupPlan;
-use crate::coverage;
+use crate::consistent::history::call::{Call, Shape};
+use crate::consistent::split_tables::Items;
+use crate::consistent::split_tables::backup::KEPT_MS;
+use crate::consistent::split_tables::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
+use crate::coverage::SplitEvent;
 use crate::rng::Rng;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::GroupPlan;
+use crate::world::World;
+use crate::world::events::{Alarm, Event};
 
 const STREAM: u64 = 4_050;
-/// The server gives a change of a table longer, which would hide that one is aborted again and again.
+/// The timeout of all requests. The server gives a change of a table longer, which would hide that one is aborted again
+/// and again.
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
-pub(crate) struct Clients {
-    /// Only for the trace.
+pub(crate) struct SplitTableClients {
+    /// The calls, which are kept only for the trace.
     pub(super) calls: Vec<Call>,
     /// The checker's own request, and its answer once it has ended.
     pub(super) asked: Option<(RequestId, Option<Option<Replies>>)>,
-    /// The revision from which on the feed is on. Nobody writes before that.
+    /// The revision at which the feed was turned on. Nobody writes before that.
     pub(super) first_mark: Option<u64>,
     /// When each request that has succeeded was answered.
     done_us: BTreeMap<u64, u64>,
-    /// By number, each with whether it has succeeded; `None` if that is not known.
+    /// All requests by number, each with whether it has succeeded; `None` if that is not known.
     requests: Vec<(Request, Option<bool>)>,
     /// The request that each client is at, and its attempts so far.
     current: BTreeMap<usize, (usize, u32)>,
+    /// The requests in flight, each with its client and the number of its call.
     open: BTreeMap<RequestId, (usize, usize)>,
-    /// The steady items that were written before anybody asked for the index, and whether somebody has.
-    older_than_index: (BTreeSet<u64>, bool),
+    /// The steady items that were written before anybody asked for the index.
+    older_than_index: BTreeSet<u64>,
+    is_index_requested: bool,
     rng: Rng,
 }
 
-impl Clients {
+impl SplitTableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         for client in 0..world.setup.load.clients {
             world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0)));
@@ -57,12 +61,13 @@ impl Clients {
             requests: Vec::new(),
             current: BTreeMap::new(),
             open: BTreeMap::new(),
-            older_than_index: Default::default(),
+            older_than_index: BTreeSet::new(),
+            is_index_requested: false,
             rng: Rng::new(world.setup.seed, STREAM),
         }
     }
 
-    pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
+    pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -88,15 +93,15 @@ impl Clients {
         }
     }
 
-    /// The index comes late, so that it has items to backfill.
+    /// Draws a request, and returns its number. The index is added only once there are items to backfill.
     fn draw(&mut self, world: &World) -> usize {
         let has_table = (self.requests.iter()).any(|it| matches!(it, (Request::Create, Some(_))));
         let request = match Request::draw(3 * world.setup.load.keys as u64, &mut self.rng) {
             _ if !has_table => Request::Create,
-            Request::AddIndex if self.older_than_index.0.is_empty() => Request::Query,
+            Request::AddIndex if self.older_than_index.is_empty() => Request::Query,
             request => request,
         };
-        self.older_than_index.1 |= matches!(request, Request::AddIndex);
+        self.is_index_requested |= matches!(request, Request::AddIndex);
         self.requests.push((request, None));
         self.requests.len() - 1
     }
@@ -106,7 +111,7 @@ impl Clients {
         world.schedule(at_us, Event::Outside(Alarm::Client(client, 0)));
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends a job; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, job: Job, about: String, world: &mut World) -> Option<RequestId> {
         let options = Options {
             timeout_ms: Some(TIMEOUT_MS),
@@ -128,7 +133,7 @@ impl Clients {
         Some(request)
     }
 
-    /// Without an outcome, its node has died.
+    /// Judges an outcome, which is `None` if the node has died.
     pub(super) fn end(
         &mut self,
         request: RequestId,
@@ -164,27 +169,28 @@ impl Clients {
                 Violation::new("availability", format!("no fault explains {call}"))
             };
         };
-        // An answer that gets lost has the request repeated.
+        // Some answers are lost on their way, so that the request is repeated.
         if self.rng.percent(10) {
             return Ok(());
         }
         let (number, attempts) = self.current.remove(&client).expect("it has a request");
         let (is_done, (request, known)) = (answer.get("__type").is_none(), &mut self.requests[number]);
-        // An attempt that finds no table has another record than one that does.
+        // A failed retry proves nothing: an attempt that finds no table is remembered in another record than one that
+        // does.
         *known = (is_done || attempts == 1 || matches!(request, Request::Create)).then_some(is_done);
         self.done_us.extend(is_done.then_some((number as u64, world.now_us)));
-        let (older, is_closed) = &mut self.older_than_index;
+        let older = &mut self.older_than_index;
         match request {
-            Request::Fill(first @ ..EXPIRED_FROM) if is_done && !*is_closed => {
+            Request::Fill(first @ ..EXPIRED_FROM) if is_done && !self.is_index_requested => {
                 // A full disk leaves puts unprocessed.
                 let is_whole = answer["UnprocessedItems"]
                     .as_object()
                     .is_some_and(|left| left.is_empty());
                 older.extend((*first..*first + FILLED).filter(|_| is_whole));
             }
-            Request::DropOther if is_done => world.split_meets(coverage::Event::DroppedTable),
+            Request::DropOther if is_done => world.split_meets(SplitEvent::DroppedTable),
             // A survivor that was paused answers after the rescue, which may have lost the older items.
-            Request::Query if world.setup.has_rescue() && world.has_lost_disk => {}
+            Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {}
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));
                 if let Some(key) = older.difference(&found).next() {
@@ -196,7 +202,8 @@ impl Clients {
         Ok(())
     }
 
-    /// An append is in all its items once, or in none. With a time, only those count that had succeeded before it.
+    /// Checks that each append is in all its items once, or in none. With `until_us`, only the appends count that had
+    /// succeeded before then.
     pub(super) fn check_items(&self, items: &Items, until_us: Option<u64>) -> Result<(), Violation> {
         for (number, (request, is_done)) in (0..).zip(&self.requests) {
             let Request::Append(keys, _) = request else { continue };

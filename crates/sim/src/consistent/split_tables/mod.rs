@@ -1,6 +1,6 @@
-//! Simulation of a pool that is split as it grows. Clients append to items, alone and in transactions, write items that
-//! have expired, and add and drop an index and a second table. In the end the items are checked against the clients'
-//! answers, and index, counts, stream and feed against the items.
+//! Simulation of a bucket of tables that is split as it grows. Clients append to items, alone and in transactions,
+//! write items that have expired, and add and drop an index and a second table. In the end the items are checked
+//! against the clients' answers, and index, counts, stream and feed against the items.
 
 mod backup;
 mod clients;
@@ -16,24 +16,22 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::names::{Home, STAMP, home_of};
 use torc_txn::{Job, Replies};
 
-pub(super) use self::clients::Clients;
-use self::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
-pub use self::rescue::RESCUE_SEEDS_FROM;
 use crate::checkers::Violation;
-use crate::consistent::call::Call;
-use crate::consistent::members::Members;
-use crate::consistent::plan::GroupPlan;
-use crate::consistent::workload::Workload;
-use crate::consistent::{Records, Run};
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::Call;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::at_rest::Records;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split_tables::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
+use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 
-/// All seeds from this one up simulate a split pool.
-pub const SEEDS_FROM: u64 = 7_000_000_000;
+pub(super) use self::clients::SplitTableClients;
 
-/// By key.
+/// Items by their keys.
 type Items = BTreeMap<u64, Value>;
 
-impl Workload for Clients {
+impl Workload for SplitTableClients {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         Self::new(plan, world)
     }
@@ -45,28 +43,28 @@ impl Workload for Clients {
     fn only_read_at(&mut self, _: Option<usize>) {}
 
     fn on_alarm(&mut self, client: usize, _: u64, world: &mut World) {
-        self.go_on(client, world);
+        self.send_next(client, world);
     }
 
     fn on_reply(
         &mut self,
         id: RequestId,
         outcome: &Outcome,
-        _: &mut Members,
+        _: &mut RaftChecker,
         world: &mut World,
     ) -> Result<(), Violation> {
         self.end(id, Some(outcome), world)
     }
 
-    fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
+    fn on_hung_up(&mut self, request: RequestId, _: &RaftChecker, world: &mut World) -> Result<(), Violation> {
         self.end(request, None, world)
     }
 
-    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation> {
         run.ask(host, "ListTables", json!({})).map(drop)
     }
 
-    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
         if let Some(difference) = run.difference_in_shared_records()? {
             return Violation::new("rest", difference);
@@ -90,8 +88,9 @@ impl Workload for Clients {
     }
 }
 
-impl Run<Clients> {
-    /// The items of the table, once it has its index, its expired items are gone, and the other table is too.
+impl ConsistentRun<SplitTableClients> {
+    /// Gives the table its index and its expiry, drops the other table, and returns the items. Fails while an expired
+    /// item or a background task is left.
     fn settled_items(&mut self, host: usize) -> Result<Items, Violation> {
         for request in [Request::Create, Request::AddIndex, Request::Expire, Request::DropOther] {
             self.request(host, &request)?;
@@ -101,11 +100,11 @@ impl Run<Clients> {
             return Violation::new("expiry", format!("item {key} is still there"));
         }
         self.await_disks()?;
-        self.check_chores()?;
+        self.check_background_tasks()?;
         Ok(items)
     }
 
-    /// Gives the entries of the index.
+    /// Compares the index with the items, and returns its entries.
     fn check_index(&mut self, host: usize, items: &Items) -> Result<Items, Violation> {
         let indexed = items.iter().filter(|(_, item)| item.get("g").is_some());
         let due = Items::from_iter(indexed.map(|(key, item)| (*key, item.clone())));
@@ -116,7 +115,7 @@ impl Run<Clients> {
         Ok(entries)
     }
 
-    /// All groups should have the same schemas and settings.
+    /// Describes a difference between the schemas and settings of two groups, which should all have the same.
     fn difference_in_shared_records(&self) -> Result<Option<String>, Violation> {
         let mut groups = self.records_at_rest()?;
         (groups.iter_mut()).for_each(|(_, records)| records.retain(|name, _| home_of(name) == Home::Everywhere));
@@ -124,12 +123,13 @@ impl Run<Clients> {
         Ok(pair.map(|pair| format!("two groups differ in what all should have: {pair:?}")))
     }
 
-    /// After a rescue the records are read from disks, which get the checker's own requests a little later.
+    /// Waits for the disks after a rescue. The records are read from disks then, which get the checker's own writes a
+    /// little later.
     fn await_disks(&mut self) -> Result<(), Violation> {
-        self.go_on_for(u64::from(!self.checks_raft) * 1_000_000)
+        self.run_for(u64::from(!self.checks_raft) * 1_000_000)
     }
 
-    /// Makes one that is no part of the history.
+    /// Makes a request that is no part of the history.
     fn request(&mut self, host: usize, request: &Request) -> Result<Value, Violation> {
         let (operation, body) = request.json(u32::MAX.into());
         self.ask(host, operation, body)
@@ -140,7 +140,7 @@ impl Run<Clients> {
         let request = self.clients.send(host, job, about, &mut self.world);
         self.clients.asked = request.map(|request| (request, None));
         while let Some((_, None)) = self.clients.asked {
-            self.go_on_for(10_000)?;
+            self.run_for(10_000)?;
         }
         match self.clients.asked.take() {
             Some((_, Some(Some(replies)))) => Ok(replies),
@@ -148,7 +148,7 @@ impl Run<Clients> {
         }
     }
 
-    /// The answer may be an error of the client's.
+    /// Runs an operation, and returns its answer, which may be a client error.
     fn ask(&mut self, host: usize, operation: &str, body: Value) -> Result<Value, Violation> {
         let replies = self.call(host, job_of(operation, &body, None), format!("{operation} {body}"))?;
         answer_in(&replies).map_or_else(|| Violation::new("rest", format!("{operation} gets {replies:?}")), Ok)
@@ -175,8 +175,8 @@ impl Run<Clients> {
         }
     }
 
-    /// At rest there is no chore and no queue, and all records belong to the table or its index.
-    fn check_chores(&self) -> Result<(), Violation> {
+    /// Checks that no background task and no queue is left, and that all records belong to the table or its index.
+    fn check_background_tasks(&self) -> Result<(), Violation> {
         let groups = self.records_at_rest()?;
         let first = groups.iter().take(1).flat_map(|(_, records)| records.keys());
         let numbers = Vec::from_iter(first.filter(|name| name.starts_with(b"\0\x01O")).map(|name| &name[8..]));

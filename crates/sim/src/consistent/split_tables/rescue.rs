@@ -1,24 +1,21 @@
-//! What a [rescue](crate::consistent::rescue) must leave of split tables.
+//! What a [rescue](crate::consistent::run::rescue) must leave of split tables.
 //!
 //! All groups must agree on the schemas. If the survivors had all that was committed, everything is checked as in any
-//! other run. Else the table must have each append that was acknowledged before the first lost entry, the index must
-//! equal the table, expired items and dropped tables must go, and all items must take writes. If a survivor lacked
-//! records, the pool must still answer.
+//! other run. Otherwise the table must have each append that was acknowledged before the first lost entry, the index
+//! must equal the table, expired items and dropped tables must go, and all items must take writes. If a survivor lacked
+//! records, the tables' bucket must still answer.
 
 use serde_json::json;
 
-use super::Clients;
-use super::requests::Request;
 use crate::checkers::Violation;
-use crate::consistent::Run;
-use crate::consistent::rescue::Remains;
-use crate::consistent::workload::Workload;
-use crate::coverage::{Loss, Situation};
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::rescue::Remains;
+use crate::consistent::run::workload::Workload;
+use crate::consistent::split_tables::SplitTableClients;
+use crate::consistent::split_tables::requests::Request;
+use crate::coverage::{RescueLoss, Situation};
 
-/// All seeds from this one up end with a rescue of the pool.
-pub const RESCUE_SEEDS_FROM: u64 = 7_500_000_000;
-
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(in crate::consistent) fn judge_rescued_tables(
         &mut self,
         hosts: &[usize],
@@ -28,9 +25,9 @@ impl Run<Clients> {
             return Violation::new("rest", difference);
         }
         match remains.loss() {
-            Loss::Nothing => Clients::judge(self, hosts)?,
-            Loss::LatestWrites => self.judge_after_loss(hosts[0], remains.intact_until_us)?,
-            Loss::Records => drop(self.ask(hosts[0], "ListTables", json!({}))?),
+            RescueLoss::Nothing => SplitTableClients::judge(self, hosts)?,
+            RescueLoss::LatestWrites => self.judge_after_loss(hosts[0], remains.intact_until_us)?,
+            RescueLoss::Records => drop(self.ask(hosts[0], "ListTables", json!({}))?),
         }
         let met = &mut self.world.coverage.met;
         met.extend(remains.lacks_shared.then_some(Situation::RescueLosesSchema));

@@ -1,16 +1,16 @@
-//! Reads a stream as a client does that minds the order of shards: a child only once its parent has ended. Every record
-//! must continue the last one of its item, and together they give the table.
+//! Stream checker for split tables. It reads a child shard only once its parent has ended, as a careful client does.
+//! Every record must continue the last one of its item, and together they must give the table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::requests::key_of;
-use super::{Clients, Items};
 use crate::checkers::Violation;
-use crate::consistent::Run;
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::split_tables::requests::key_of;
+use crate::consistent::split_tables::{Items, SplitTableClients};
 
-impl Run<Clients> {
+impl ConsistentRun<SplitTableClients> {
     pub(super) fn check_stream(&mut self, host: usize, arn: &Value, items: &Items) -> Result<(), Violation> {
         let described = self.ask(host, "DescribeStream", json!({"StreamArn": arn}))?;
         let shards = described["StreamDescription"]["Shards"]

@@ -10,14 +10,16 @@ use torc_core::model::outcome::{Certainty, Outcome};
 use torc_dynamodb::{Caller, Operation, Plan, Response};
 
 use crate::checkers::{Violation, bounds};
-use crate::consistent::call::{Call, Fate, Shape};
-use crate::consistent::plan::GroupPlan;
+use crate::consistent::history::call::{Call, CallFate, Shape};
 use crate::consistent::tables::draw::Draw;
-use crate::consistent::tables::journal;
 use crate::consistent::tables::request::{Answer, Request};
+use crate::languages::journal;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
-use crate::world::{Alarm, Event, World};
+use crate::setup::consistent::GroupPlan;
+use crate::workloads::closed_loop::ClosedLoop;
+use crate::world::World;
+use crate::world::events::Alarm;
 
 const STREAM: u64 = 50;
 const TIMEOUT_MS: u32 = 5_000;
@@ -34,26 +36,24 @@ pub(super) struct Invocation {
 #[derive(Clone)]
 pub(super) struct Attempt {
     pub invocation: usize,
-    /// From 1 on.
+    /// The number of the attempt, from 1 on.
     pub number: u32,
-    /// `None` while it is unknown, and if the pool could not serve.
+    /// `None` while it is unknown, and after a server error.
     pub answer: Option<Answer>,
 }
 
 #[derive(Clone, Default)]
 struct Client {
-    /// Counts its alarms. Only the last one holds.
-    wait: u64,
     /// The attempt that it waits for, or will repeat.
     attempt: Option<Attempt>,
-    request: Option<RequestId>,
+    /// The request that follows from its last answer, such as the next page of a query.
     sequel: Option<Request>,
 }
 
-pub(crate) struct Clients {
+pub(crate) struct TableClients {
     /// The attempts that have reached a node.
     pub(super) calls: Vec<Call>,
-    /// For each call.
+    /// The attempt behind each call.
     pub(super) attempts: Vec<Attempt>,
     pub(super) invocations: Vec<Invocation>,
     /// The numbers of calls without an answer.
@@ -62,18 +62,20 @@ pub(crate) struct Clients {
     /// Attempts that are still on their way to a node.
     late: Vec<Attempt>,
     clients: Vec<Client>,
+    closed_loop: ClosedLoop<()>,
     draw: Draw,
     rng: Rng,
-    /// As with the setting `dynamodb.stale_reads`.
+    /// Reads that need not be consistent may go to followers, as with the setting `dynamodb.stale_reads`.
     has_stale_reads: bool,
     /// Attempts that are held up, and answers that are lost, in percent.
     mishaps: u64,
 }
 
-impl Clients {
+impl TableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
-        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         Self {
             calls: Vec::new(),
             attempts: Vec::new(),
@@ -82,6 +84,7 @@ impl Clients {
             only_reads_at: None,
             late: Vec::new(),
             clients: vec![Client::default(); count],
+            closed_loop,
             draw: Draw::new(plan, &world.setup),
             has_stale_reads: rng.percent(50),
             mishaps: rng.pick(&[0, 5, 20]),
@@ -90,8 +93,8 @@ impl Clients {
     }
 
     /// A client makes its next attempt. The answer to its last one is still judged if it comes.
-    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+    pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
+        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
         if !self.late.is_empty() && self.rng.percent(10) {
@@ -107,9 +110,9 @@ impl Clients {
         } else {
             self.send(host, attempt, world)
         };
-        self.clients[client].request = request;
-        let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.wake(client, patience_us, world);
+        self.closed_loop.note_sent(client, request, ());
+        let give_up_after_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
     }
 
     fn next_attempt(&mut self, client: usize, host: usize) -> Attempt {
@@ -141,7 +144,7 @@ impl Clients {
         }
     }
 
-    /// `None` if nobody listens at that host.
+    /// Sends an attempt; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, attempt: Attempt, world: &mut World) -> Option<RequestId> {
         let (number, invocation) = (self.calls.len(), &self.invocations[attempt.invocation]);
         let planned = invocation.plan(&attempt);
@@ -171,41 +174,41 @@ impl Clients {
         Some(id)
     }
 
-    /// Answers the number of the call that has ended.
+    /// Judges an outcome, and returns the number of the call that has ended.
     pub(super) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<usize, Violation> {
         let number = self.open.remove(&request).expect("only these clients ask");
         let call = &mut self.calls[number];
         let is_explained = match outcome {
             Outcome::Replies(replies, _) => {
-                let (response, place) = journal::read_reply(replies);
-                call.fate = place.map_or(Fate::NotApplied, |place| Fate::Ran(place, Vec::new()));
+                let (response, position) = journal::read_reply(replies);
+                call.fate = position.map_or(CallFate::NotApplied, |position| CallFate::Ran(position, Vec::new()));
                 self.note(number, &response);
-                is_explained(response.status, place.is_none(), world)
+                is_explained(response.status, position.is_none(), world)
             }
             Outcome::Failed(failure) => {
                 if failure.certainty == Certainty::NotApplied {
-                    call.fate = Fate::NotApplied;
+                    call.fate = CallFate::NotApplied;
                 }
                 !world.setup.is_calm() || world.is_removed(call.host)
             }
             other => panic!("a call is answered with {other:?}"),
         };
         let call = &mut self.calls[number];
-        if call.fate != Fate::Unknown {
+        if call.fate != CallFate::Unknown {
             call.ended_us = world.now_us;
         }
         if !is_explained {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
-        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+        if let Some(client) = self.closed_loop.client_of(request) {
             let Attempt { invocation, answer, .. } = &self.attempts[number];
             if let Some(answer) = answer.as_ref().filter(|_| !self.rng.percent(self.mishaps)) {
                 self.clients[client].attempt = None;
                 self.clients[client].sequel = self.draw.sequel(&self.invocations[*invocation].request, answer);
             }
             let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.wake(client, think_us, world);
+            self.closed_loop.wake_on_tick(client, think_us, world);
         }
         Ok(number)
     }
@@ -218,12 +221,6 @@ impl Clients {
             self.attempts[number].answer = Some(answer);
         }
     }
-
-    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
-        self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
-        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
-    }
 }
 
 impl Invocation {
@@ -232,7 +229,7 @@ impl Invocation {
         self.has_id || self.request.has_token()
     }
 
-    /// What the port does with an attempt.
+    /// Plans an attempt as the server's port does.
     fn plan(&self, attempt: &Attempt) -> torc_dynamodb::Call {
         let (name, json) = self.request.json();
         let (body, id) = (json.to_string().into_bytes(), attempt.invocation.to_be_bytes());

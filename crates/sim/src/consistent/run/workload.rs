@@ -1,0 +1,46 @@
+//! What the driver of a consistent bucket needs of its clients.
+
+use torc_core::base::id::RequestId;
+use torc_core::model::outcome::Outcome;
+
+use crate::checkers::Violation;
+use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::history::call::Call;
+use crate::consistent::run::ConsistentRun;
+use crate::setup::consistent::GroupPlan;
+use crate::world::World;
+
+// Special clients have the highest numbers in `Alarm::Client`, so that they never meet an ordinary client's.
+pub(crate) const TRACKER: usize = usize::MAX;
+pub(crate) const WATCHER: usize = usize::MAX - 1;
+pub(crate) const COPIER: usize = usize::MAX - 2;
+
+/// The clients of one kind of run, with the checks of their history.
+pub(crate) trait Workload: Sized {
+    fn begin(plan: &GroupPlan, world: &mut World) -> Self;
+
+    /// All calls so far, by number.
+    fn calls(&self) -> &[Call];
+
+    /// Makes clients send only reads to a leader that a fault has hit. A write that it can't commit would keep it from
+    /// answering stale reads.
+    fn only_read_at(&mut self, host: Option<usize>);
+
+    fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World);
+
+    fn on_reply(
+        &mut self,
+        request: RequestId,
+        outcome: &Outcome,
+        raft: &mut RaftChecker,
+        world: &mut World,
+    ) -> Result<(), Violation>;
+
+    fn on_hung_up(&mut self, request: RequestId, raft: &RaftChecker, world: &mut World) -> Result<(), Violation>;
+
+    /// Makes a call that founds the group. The driver needs this if no client's call has done so.
+    fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation>;
+
+    /// Judges a bucket at rest: writes at each of these hosts, reads everything, and checks the history.
+    fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation>;
+}
