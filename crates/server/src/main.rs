@@ -1,25 +1,18 @@
 //! The `torc` program.
 
-mod archive;
-mod checkup;
-mod cli;
-mod config;
-mod console;
-mod dev;
-mod http_client;
 mod kubernetes;
 mod logging;
-mod owners;
-mod secrets;
 mod serve;
-mod setup;
 mod shell;
-mod tls;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use torc_cli::help::{manuals, synonyms};
+use torc_cli::{Common, dev, doctor, print_line, setup, token};
+use torc_host::config::flags::ServeArgs;
+use torc_host::escaping;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -29,7 +22,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(name = "torc", version = version(), subcommand_required = true, arg_required_else_help = true)]
 struct Torc {
     #[command(flatten)]
-    common: cli::Common,
+    common: Common,
     #[command(subcommand)]
     task: Task,
 }
@@ -37,16 +30,16 @@ struct Torc {
 #[derive(Debug, Subcommand)]
 enum Task {
     Dev(dev::DevArgs),
-    Serve(serve::ServeArgs),
+    Serve(ServeArgs),
     Setup(setup::SetupArgs),
-    Doctor(cli::doctor::DoctorArgs),
+    Doctor(doctor::DoctorArgs),
     #[cfg(target_os = "linux")]
     Bench(torc_bench::BenchArgs),
     #[command(flatten)]
-    Client(cli::Command),
+    Client(torc_cli::command::Command),
     /// Make the secret by which nodes trust one another
     #[command(subcommand)]
-    Token(cli::token::TokenCommand),
+    Token(token::TokenCommand),
     /// Print the release, and the formats that it reads and speaks
     Version,
     /// Print the script that completes torc's commands in a shell
@@ -68,7 +61,7 @@ fn command() -> clap::Command {
     let command = Torc::command();
     #[cfg(target_os = "linux")]
     let command = command.mut_subcommands(|task| match task.get_name() {
-        "bench" => cli::bench::with_usual_values(task),
+        "bench" => torc_cli::bench::with_usual_values(task),
         _ => task,
     });
     command
@@ -88,7 +81,7 @@ fn print_version(as_json: bool) -> ExitCode {
         "format": torc_store::FORMAT,
         "protocol": torc_core::cluster::handshake::PROTOCOL,
     });
-    cli::print_line(&match as_json {
+    print_line(&match as_json {
         true => parts.to_string(),
         false => format!("torc {}", version()),
     });
@@ -116,21 +109,21 @@ fn without_passwords(mut error: clap::Error) -> clap::Error {
 fn main() -> ExitCode {
     let matches = command()
         .try_get_matches()
-        .unwrap_or_else(|error| cli::synonyms::suggest(without_passwords(error), &command()).exit());
+        .unwrap_or_else(|error| synonyms::suggest(without_passwords(error), &command()).exit());
     let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     common.prefer_flags(&matches);
     let result = match task {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         Task::Setup(args) => setup::run(&args, &matches, common.json),
-        Task::Doctor(args) => Ok(cli::doctor::run(&args, &common)),
+        Task::Doctor(args) => Ok(doctor::run(&args, &common)),
         #[cfg(target_os = "linux")]
-        Task::Bench(args) => cli::bench::run(args, &common),
-        Task::Client(command) => cli::run(command, &common),
-        Task::Token(command) => cli::token::run(&command, common.json),
+        Task::Bench(args) => torc_cli::bench::run(args, &common),
+        Task::Client(command) => torc_cli::command::run(command, &common),
+        Task::Token(command) => token::run(&command, common.json),
         Task::Version => Ok(print_version(common.json)),
-        Task::Completions { shell } => Ok(cli::manuals::completions(shell, command())),
-        Task::Manpages { dir } => cli::manuals::manpages(&dir, command()),
+        Task::Completions { shell } => Ok(manuals::completions(shell, command())),
+        Task::Manpages { dir } => manuals::manpages(&dir, command()),
         Task::Rollout(args) => kubernetes::rollout::run(&args),
     };
     logging::flush();
@@ -140,7 +133,7 @@ fn main() -> ExitCode {
             let error = serde_json::json!({"error": "failed", "message": message, "outcome": "not_applied"});
             logging::last_words(error.to_string());
         } else {
-            logging::last_words(format!("torc: {}", cli::plain_lines(&message)));
+            logging::last_words(format!("torc: {}", escaping::plain_lines(&message)));
         }
         ExitCode::FAILURE
     })

@@ -10,7 +10,7 @@ use crate::packages::{Program, ensure, from_npm, from_pypi};
 
 const RUFF: &str = "ruff==0.17.8";
 const NODE_TOOLS: &str = "eslint@9.39.1\n@eslint/js@9.39.1\ntypescript@5.9.3";
-const CONSOLE: &str = "crates/server/console";
+const CONSOLE: &str = "crates/console/pages";
 const SHELL_SCRIPTS: [&str; 5] = [
     "deploy/debian/postinst",
     "deploy/debian/postrm",

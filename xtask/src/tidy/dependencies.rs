@@ -21,8 +21,30 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["torc-txn", "torc-redis", "torc-dynamodb", "torc-core", "torc-frontends"],
     ),
     (
+        "torc-host",
+        &["torc-core", "torc-store", "torc-frontends", "torc-backup"],
+    ),
+    ("torc-console", &["torc-core", "torc-frontends", "torc-host"]),
+    (
+        "torc-cli",
+        &[
+            "torc-txn",
+            "torc-redis",
+            "torc-dynamodb",
+            "torc-core",
+            "torc-frontends",
+            "torc-bench",
+            "torc-backup",
+            "torc-host",
+            "torc-console",
+        ],
+    ),
+    (
         "torc",
         &[
+            "torc-host",
+            "torc-console",
+            "torc-cli",
             "torc-txn",
             "torc-redis",
             "torc-dynamodb",

@@ -3,7 +3,7 @@
 
 use crate::tidy::{Source, Violation};
 
-const CONSOLE: &str = "crates/server/console/";
+const CONSOLE: &str = "crates/console/pages/";
 const PARSERS: [&str; 8] = [
     "innerHTML",
     "outerHTML",
@@ -42,7 +42,7 @@ mod tests {
                     .map(|it| it.line),
             )
         };
-        assert_eq!(lines("crates/server/console/screens/a.js"), [2]);
+        assert_eq!(lines("crates/console/pages/screens/a.js"), [2]);
         assert!(lines("docs/a.md").is_empty());
     }
 }

@@ -9,11 +9,10 @@ use http::Method;
 use serde_json::Value;
 use tokio::time::timeout;
 use torc_core::access::Secret;
-
-use crate::config::join_host;
-use crate::http_client::{Answer, Connection, Credentials, Endpoint};
-use crate::secrets;
-use crate::tls::pem;
+use torc_host::config::join_host;
+use torc_host::files::secrets;
+use torc_host::http_client::{Answer, Connection, Credentials, Endpoint};
+use torc_host::tls::pem;
 
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

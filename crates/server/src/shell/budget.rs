@@ -5,8 +5,7 @@
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
-
-use crate::config::{Config, LimitsConfig};
+use torc_host::config::{Config, LimitsConfig};
 
 /// The budget's part of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the
 /// allocator keeps.
@@ -96,7 +95,7 @@ impl Budget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ByteSize;
+    use torc_host::config::ByteSize;
 
     const MIB: usize = 1 << 20;
 

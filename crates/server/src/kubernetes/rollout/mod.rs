@@ -20,10 +20,10 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
+use torc_host::config::LogTarget;
 
 use super::Api;
 use super::exec::{self, Exit};
-use crate::config::LogTarget;
 use crate::logging;
 use plan::{CONTAINER, Pod, Step};
 use report::{Progress, Reporter};

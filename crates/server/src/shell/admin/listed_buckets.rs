@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{BucketHistory, Cluster, NameUse};
 use torc_core::model::bucket::Bucket;
+use torc_host::files::durable::replace_file;
 
-use crate::shell::Shell;
-use crate::shell::peers::membership::replace_file;
+use crate::shell::state::Shell;
 
 const FILE: &str = "buckets";
 /// The retry interval: a proposal may get lost.

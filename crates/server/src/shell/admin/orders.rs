@@ -12,9 +12,9 @@ use torc_core::model::bucket::POOL_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
-use crate::shell::Shell;
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
 use crate::shell::admin::rescue;
+use crate::shell::state::Shell;
 
 /// How long a removal waits for gossip to say whether a silent node is dead.
 const DOUBT_TIME_MAX: Duration = Duration::from_secs(30);

@@ -13,10 +13,10 @@ use torc_core::node::Node;
 use torc_frontends::http::{Problem, RescueRequest, RescueView};
 use torc_txn::slots::SlotRange;
 
-use crate::shell::Shell;
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
-use crate::shell::admin::take_census;
+use crate::shell::admin::replica_status::take_census;
 use crate::shell::engine::notices::name;
+use crate::shell::state::Shell;
 
 /// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);

@@ -9,13 +9,13 @@ use torc_core::base::time::Wall;
 use torc_core::cluster::LinkSecurity;
 use torc_frontends::http::api::{NodeSecurity, SecureMember, SecurePlan, SecureRequest};
 use torc_frontends::http::{Code, HttpReply, Problem, rfc3339};
+use torc_host::security::certificate::{ClientCertificate, now_seconds};
+use torc_host::tls;
 
-use crate::shell::Shell;
 use crate::shell::admin::decisions::{decide, need_majority};
 use crate::shell::admin::users::no_randomness;
 use crate::shell::engine::notices::name;
-use crate::shell::security::{ClientCertificate, now_seconds};
-use crate::tls;
+use crate::shell::state::Shell;
 
 /// A node that is alone must first have elected itself, and have told its cluster of its release.
 const TRY_EVERY: Duration = Duration::from_millis(20);
@@ -66,7 +66,7 @@ pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<Http
 }
 
 /// True for a node that is alone and has got its token or password, until its cluster is secured.
-pub(super) fn is_due_alone(shell: &Shell) -> bool {
+pub fn is_due_alone(shell: &Shell) -> bool {
     let ring = shell.common.ring();
     shell.common.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
 }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use torc_core::gossip::member::Usage;
 
-use crate::shell::Shell;
 use crate::shell::engine::Engine;
+use crate::shell::state::Shell;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Rates are averaged over this many measurements.

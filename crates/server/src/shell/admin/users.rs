@@ -8,12 +8,14 @@ use tokio::sync::Semaphore;
 use torc_core::access::{self, Access, Change, Key, KeyId, Rights};
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
 use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest, WantedKey};
+use torc_host::files::secrets;
+use torc_host::security::certificate::now_seconds;
+use torc_host::tls;
 
 use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority, undecided};
 use crate::shell::admin::securing;
-use crate::shell::security::now_seconds;
-use crate::shell::{Shell, seed};
-use crate::{secrets, tls};
+use crate::shell::state::Shell;
+use crate::shell::system::random::seed;
 
 /// A change names the revision that it was made for. If another one comes between, it is made again this often.
 const TRIES_MAX: usize = 16;
@@ -116,7 +118,7 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
 }
 
 /// Has the cluster group make a change, and gives the members that have not confirmed it.
-pub(super) async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
+pub async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
     access(shell)?;
     need_majority(shell).await?;

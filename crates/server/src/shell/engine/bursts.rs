@@ -2,7 +2,7 @@
 //! when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a busy one
 //! spreads those costs over many clients.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -11,10 +11,15 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use torc_core::base::time::Time;
 
-use crate::shell::Shell;
+use crate::shell::engine::Engine;
+use crate::shell::system::clock::Clock;
 
 /// A burst ends after this many microseconds even if inputs keep coming.
 const BURST_US_MAX: u64 = 2_000;
+
+/// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds'
+/// work.
+pub const TURN_INPUTS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub struct Burst {
@@ -54,11 +59,11 @@ impl Burst {
 }
 
 /// Ends each burst, and runs the core's timers.
-pub async fn end_each(shell: Rc<Shell>) {
-    let (burst, clock) = (Rc::clone(&shell.engine.borrow().burst), shell.common.clock);
+pub async fn end_each(engine: &RefCell<Engine>, clock: Clock) {
+    let burst = Rc::clone(&engine.borrow().burst);
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
-        let due = clock.instant(shell.engine.borrow_mut().end_burst());
+        let due = clock.instant(engine.borrow_mut().end_burst());
         burst.since.set(None);
         burst.has_grown.set(false);
         if due <= Instant::now() {

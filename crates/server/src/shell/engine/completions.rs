@@ -1,14 +1,15 @@
 //! The completion queue: carries the store's replies from its threads to the node's thread.
 
-use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::cell::RefCell;
+use std::sync::{Mutex, PoisonError};
 
 use torc_core::base::id::Token;
 use torc_core::model::storage::{StoreHealth, StoreReply};
 use torc_store::Store;
 
-use crate::shell::queues::Handover;
-use crate::shell::{Shell, TURN_INPUTS_MAX};
+use crate::shell::engine::Engine;
+use crate::shell::engine::bursts::TURN_INPUTS_MAX;
+use crate::shell::system::queues::Handover;
 
 /// The queue between the store's threads and the node's.
 #[derive(Debug, Default)]
@@ -46,21 +47,21 @@ impl Completions {
     }
 
     /// Hands what arrives to the engine, for ever.
-    pub async fn deliver(self: Arc<Self>, shell: Rc<Shell>) {
+    pub async fn deliver(&self, engine: &RefCell<Engine>) {
         let mut replies = Vec::new();
         loop {
             self.replies.take(&mut replies).await;
             let health = self.health.lock().unwrap_or_else(PoisonError::into_inner).take();
-            shell.engine.borrow_mut().begin_turn();
+            engine.borrow_mut().begin_turn();
             if let Some(health) = health {
-                shell.engine.borrow_mut().store_health(health);
+                engine.borrow_mut().store_health(health);
             }
             for (count, (token, reply)) in replies.drain(..).enumerate() {
                 if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
                     tokio::task::yield_now().await;
-                    shell.engine.borrow_mut().begin_turn();
+                    engine.borrow_mut().begin_turn();
                 }
-                shell.engine.borrow_mut().stored(token, reply);
+                engine.borrow_mut().stored(token, reply);
             }
         }
     }

@@ -2,9 +2,13 @@
 //! is that of the first shard.
 
 pub mod bursts;
-pub mod clock;
 pub mod completions;
+mod decisions;
 pub mod notices;
+mod pubsub;
+pub mod returns;
+pub mod slow_requests;
+pub mod subscriptions;
 pub mod waiters;
 
 use std::collections::VecDeque;
@@ -13,37 +17,35 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use torc_core::base::id::{BucketId, NodeId, OpId, RequestId, Token};
+use torc_core::base::id::{BucketId, NodeId, RequestId, Token};
 use torc_core::base::time::{Now, Time};
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{self, Snapshot};
 use torc_core::gossip::member::Usage;
 use torc_core::model::command::{Command, Options, Request};
-use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
-use torc_core::protocol::message::{Envelope, ForwardReply, Message};
+use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::presence::Change;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;
 use torc_store::Store;
 
-use crate::shell::TURN_INPUTS_MAX;
-use crate::shell::admin::Decisions;
 use crate::shell::budget::Budget;
-use crate::shell::common::Common;
-use crate::shell::engine::bursts::Burst;
-use crate::shell::engine::clock::Clock;
-use crate::shell::engine::waiters::{Slots, Subject, Waiter, Waiting, may_block};
-use crate::shell::metrics::counters::Measures;
-use crate::shell::metrics::hot_keys::HotKeys;
-use crate::shell::metrics::slow;
-use crate::shell::net::clients::{OWN_BYTES, Share};
-use crate::shell::net::presence::Follower;
-use crate::shell::net::published::Published;
-use crate::shell::peers::links::{Links, Postponed, Resumed};
+use crate::shell::clients::{OWN_BYTES, Share};
+use crate::shell::links::{Links, Postponed, Resumed, without_answer};
+use crate::shell::measures::hot_keys::HotKeys;
+use crate::shell::measures::requests::Measures;
+use crate::shell::shared::Common;
+use crate::shell::system::clock::Clock;
+use bursts::{Burst, TURN_INPUTS_MAX};
+use decisions::Decisions;
+use pubsub::Published;
+use subscriptions::Follower;
+use waiters::{Slots, Subject, Waiter, Waiting, may_block};
 
 /// How often the clients' memory budget is recomputed, and the store is told whether there are any, in milliseconds.
 const BUDGET_MS: u64 = 5;
@@ -532,7 +534,7 @@ impl Engine {
         } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
-                slow::note(&self.common, request, &waiting, took_us / 1_000, &outcome);
+                slow_requests::note(&self.common, request, &waiting, took_us / 1_000, &outcome);
             }
         }
         // The client accounts for what it receives, and needs that part of the budget back.
@@ -548,14 +550,6 @@ impl Engine {
         self.measures.noticed(notice);
         notices::log(notice, self.node.ring(), &self.common.ring());
     }
-}
-
-/// The reply to a forwarded command whose outcome is too large for the queue: the command ran, but its result is lost.
-pub(crate) fn without_answer(op: OpId) -> ForwardReply {
-    let cause = Cause::Unavailable("the answer was too long for the queue between two nodes".into());
-    let certainty = Certainty::Unknown;
-    let outcome = Outcome::Failed(Failure { cause, certainty });
-    ForwardReply { op, outcome }
 }
 
 /// Counts the keys that a client names. Watching a key does not make it hot.

@@ -7,7 +7,7 @@ use torc_core::gossip::liveness::Liveness;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Notice;
 
-use crate::shell::admin;
+use crate::shell::engine::decisions;
 
 /// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision
 /// removes.
@@ -15,7 +15,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
     let name_of = |bucket| ring.catalog().bucket(bucket).map(|bucket| &*bucket.name);
     match notice {
         Notice::Decided { index, command, result } => match result {
-            Ok(_) => admin::log(*index, command, before),
+            Ok(_) => decisions::log(*index, command, before),
             Err(why) => tracing::debug!(entry = index, %why, "the cluster group refuses a command"),
         },
         Notice::RingConflict { node } => tracing::error!(

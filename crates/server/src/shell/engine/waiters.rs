@@ -14,8 +14,8 @@ use torc_frontends::requests::Operation;
 use torc_frontends::resp::Ticket;
 use torc_txn::LanguageId;
 
-use crate::shell::net::clients::Client;
-use crate::shell::net::shards::Returns;
+use crate::shell::clients::Client;
+use crate::shell::engine::returns::Returns;
 
 /// Where an outcome goes.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use torc_backup::{Error, save};
@@ -11,31 +11,19 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, JobKind};
 use torc_frontends::findings::table;
 use torc_frontends::http::rfc3339;
+use torc_host::archive::{self, REQUEST_PATIENCE};
+use torc_host::checkup::backup_unusable;
+use torc_host::config::BackupConfig;
 
 use super::{Report, now, on_thread, uptime_ms};
-use crate::archive::{self, REQUEST_PATIENCE};
-use crate::checkup::backup_unusable;
-use crate::config::BackupConfig;
-use crate::shell::Shell;
+use crate::shell::state::Shell;
+use crate::shell::state::health::Target;
 
 /// How often the key, the credentials and a folder are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// Requests to S3 cost money. So it is asked for a minute after each backup, and then only at every so many looks.
 const LOOKS_AFTER_A_BACKUP: u64 = 6;
 const LOOKS_BETWEEN_REQUESTS: u64 = 60;
-
-/// What the last looks at the target have found.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Target {
-    why_unusable: Option<String>,
-    /// Why the last request to it has failed.
-    why_unreadable: Option<String>,
-    why_undeleted: Option<String>,
-    /// The ID of the last good backup, and why this node could not restore it.
-    lost: Option<(Arc<str>, String)>,
-    /// The path of that backup's manifest, and the age of the file of keys with which this node has opened it.
-    opened: Option<(String, Option<SystemTime>)>,
-}
 
 /// Runs as long as the node, if it has a target.
 pub(super) async fn watch_target(shell: Rc<Shell>) {

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use torc_frontends::findings::table;
-use torc_frontends::http::api::{CheckupView, Finding};
+use torc_frontends::http::api::CheckupView;
+use torc_host::config::Config;
+use torc_host::files::secrets;
+use torc_host::{archive, checkup};
 
 use super::on_thread;
-use crate::config::Config;
-use crate::shell::Shell;
-use crate::{archive, checkup, secrets};
+use crate::shell::state::Shell;
+use crate::shell::state::health::{Checked, Running};
 
 /// Less than a relayed request may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -44,17 +46,6 @@ const SHARED: [&str; 22] = [
     "scaling.mode",
     "sentinel_names",
 ];
-
-/// The checks that run, or their result until it is fetched. Only one run goes on at a time.
-pub(super) type Running = watch::Receiver<Option<Checked>>;
-
-#[derive(Clone, Debug)]
-pub(super) struct Checked {
-    at: Instant,
-    findings: Vec<Finding>,
-    /// What stands for `backup.key_file`; `None` if that can't be read.
-    key_id: Option<String>,
-}
 
 pub async fn answer(shell: &Shell) -> CheckupView {
     let config = &shell.common.config;

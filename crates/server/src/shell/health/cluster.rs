@@ -6,9 +6,9 @@ use torc_frontends::findings::table;
 use torc_frontends::http::api::{Blocked, BucketGroupView, GroupState};
 
 use super::{Report, splits};
-use crate::shell::Shell;
-use crate::shell::admin::scaling;
+use crate::shell::autoscaler;
 use crate::shell::engine::notices::name;
+use crate::shell::state::Shell;
 
 const CLOCK_SKEW_MS_MAX: u64 = 2_000;
 
@@ -51,7 +51,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         );
         report.add(table::REPLICAS_SHARE_MACHINE.found(cause));
     }
-    if let Some(why) = scaling::view(shell).and_then(|scaling| scaling.failure) {
+    if let Some(why) = autoscaler::view(shell).and_then(|scaling| scaling.failure) {
         report.add(table::SCALING_FAILS.found(format!("the autoscaler's last order has failed: {why}")));
     }
 }

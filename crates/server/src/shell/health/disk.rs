@@ -3,7 +3,6 @@
 use torc_core::access::{Need, Rights, allows};
 use torc_core::base::limits::CONTEXT_ENTRIES_MAX;
 use torc_core::base::time::Time;
-use torc_core::model::storage::DiskSpace;
 use torc_core::node::SWEEP;
 use torc_core::protocol::work::Work;
 use torc_frontends::findings::table;
@@ -11,9 +10,9 @@ use torc_frontends::http::{percent_encode_into, rfc3339};
 use torc_store::StoreStats;
 
 use super::{Report, age_ms, now, uptime_ms};
-use crate::checkup::low_space;
-use crate::shell::Shell;
 use crate::shell::engine::notices::name;
+use crate::shell::health::full_disk::check_space;
+use crate::shell::state::Shell;
 
 const DAY_MS: u64 = 86_400_000;
 /// A backlog may grow for so long before that is a finding.
@@ -32,31 +31,6 @@ pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {
     check_contexts(shell, rights, report);
     check_work(shell, report);
     check_backlogs(shell, report);
-}
-
-fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
-    let health = shell.engine.borrow().health();
-    let (free, needed) = (store.free_bytes, store.free_bytes_min);
-    if health.slow {
-        let cause = "syncs are slow: other replicas stamp this node's writes while they can";
-        report.add(table::DISK_SLOW.found(cause));
-    }
-    let still_passes = match health.space {
-        DiskSpace::Enough => return report.extend(low_space(free, needed, store.disk_bytes)),
-        DiskSpace::Scarce => "clients' values are refused, deletes and repair pass",
-        DiskSpace::Gone => "nothing is written",
-    };
-    let full = |lacking: &str| table::DISK_FULL.found(format!("{lacking}: {still_passes}"));
-    report.add(if free < needed {
-        let (free, needed) = (free >> 20, needed >> 20);
-        full(&format!("{free} MiB are free on the disk, and {needed} MiB are needed"))
-    } else if health.space == DiskSpace::Gone {
-        full("the store can't write for now (the log says why)").with_remedy(table::DISK_SLOW.remedy)
-    } else {
-        let held = store.memory_bytes >> 20;
-        full(&format!("memory buckets hold {held} MiB, more than half of memory_max"))
-            .with_remedy("Delete keys of memory buckets, raise memory_max, or add nodes.")
-    });
 }
 
 fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {

@@ -7,6 +7,8 @@ pub mod checkup;
 mod cluster;
 mod counters;
 mod disk;
+mod full_disk;
+pub mod readiness;
 mod splits;
 
 use std::collections::BTreeSet;
@@ -17,22 +19,11 @@ use torc_core::base::time::{Now, Wall};
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_frontends::findings::{SUBJECT_LABELS, Source, table};
 use torc_frontends::http::api::Finding;
+use torc_host::security::certificate::now_seconds;
+use torc_host::security::files::exceptions;
 
-use crate::shell::Shell;
-use crate::shell::metrics::exposition::{Exposition, Labels};
-use crate::shell::security::{exceptions, now_seconds};
-
-/// What findings need beyond the node's present state.
-#[derive(Debug, Default)]
-pub struct Health {
-    counters: counters::Watch,
-    target: backups::Target,
-    /// Why this node could not begin the backup that is due.
-    pub why_no_backup: Option<String>,
-    /// Why ports that the settings ask for are not open.
-    pub closed_ports: Vec<String>,
-    checkup: Option<checkup::Running>,
-}
+use crate::shell::measures::exposition::{Exposition, Labels};
+use crate::shell::state::Shell;
 
 /// The findings of one moment.
 #[derive(Debug, Default)]

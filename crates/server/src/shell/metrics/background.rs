@@ -5,7 +5,7 @@ use torc_core::node::Node;
 use torc_core::protocol::work::Work;
 use torc_core::site::background::{Backlog, Pace};
 
-use crate::shell::metrics::exposition::Exposition;
+use crate::shell::measures::exposition::Exposition;
 
 pub(super) fn background(node: &Node, now: Time, exposition: &mut Exposition) {
     hints(node, exposition);

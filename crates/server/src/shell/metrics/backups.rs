@@ -3,8 +3,8 @@
 use torc_core::cluster::backups::JobKind;
 use torc_frontends::http::api::BackupJob;
 
-use crate::shell::common::Common;
-use crate::shell::metrics::exposition::Exposition;
+use crate::shell::measures::exposition::Exposition;
+use crate::shell::shared::Common;
 
 const KINDS: [(JobKind, &str); 3] = [
     (JobKind::Backup, "backup"),

@@ -3,7 +3,7 @@
 use torc_core::cluster::Phase;
 use torc_core::node::Node;
 
-use crate::shell::metrics::exposition::Exposition;
+use crate::shell::measures::exposition::Exposition;
 
 pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
     let (cluster, survey) = (node.ring().cluster(), node.survey());

@@ -2,7 +2,7 @@
 
 use torc_core::node::Node;
 
-use crate::shell::metrics::exposition::Exposition;
+use crate::shell::measures::exposition::Exposition;
 
 pub(super) fn coordination(node: &Node, exposition: &mut Exposition) {
     operations(node, exposition);

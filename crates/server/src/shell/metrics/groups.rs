@@ -3,7 +3,7 @@
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::node::Node;
 
-use crate::shell::metrics::exposition::Exposition;
+use crate::shell::measures::exposition::Exposition;
 
 type Measure = fn(&GroupView, MemberView, &Node) -> u64;
 

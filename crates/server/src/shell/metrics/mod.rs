@@ -4,24 +4,21 @@ mod background;
 mod backups;
 mod cluster;
 mod coordination;
-pub mod counters;
-pub mod dynamodb;
-pub mod exposition;
 mod groups;
-pub mod history;
-pub mod hot_keys;
 mod peers;
-pub mod process;
 mod security;
 pub mod slow;
+pub mod stats;
 mod store;
 
 use torc_frontends::requests::{Operation, RequestCounts, Verdict};
 
-use crate::shell::Shell;
-use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Latency, Measures};
-use crate::shell::metrics::exposition::{Exposition, Histogram, Labels};
-use crate::shell::net::clients::State;
+use crate::shell::clients::State;
+use crate::shell::measures::exposition::{Exposition, Labels};
+use crate::shell::measures::requests::{Measures, histogram};
+use crate::shell::state::Shell;
+use crate::shell::system::process;
+use crate::shell::{autoscaler, health};
 
 /// The Prometheus text of this moment.
 pub fn text(shell: &Shell) -> String {
@@ -38,11 +35,11 @@ pub fn text(shell: &Shell) -> String {
     clients(shell, &mut exposition);
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
-    crate::shell::admin::scaling::expose(shell, &mut exposition);
+    autoscaler::expose(shell, &mut exposition);
     backups::backups(&shell.common, &mut exposition);
     security::security(&shell.common, &mut exposition);
     process(shell, &mut exposition);
-    crate::shell::health::expose(shell, &mut exposition);
+    health::expose(shell, &mut exposition);
     exposition.text()
 }
 
@@ -79,17 +76,6 @@ fn requests(requests: &RequestCounts, measures: &Measures, exposition: &mut Expo
         .notices()
         .map(|(event, count)| (vec![("event", event.into())], count));
     exposition.counters("torc_events", "Events that the log tells of", events.collect());
-}
-
-fn histogram(latency: &Latency) -> Histogram {
-    let bounds = LATENCY_BOUNDS_US
-        .iter()
-        .map(|&us| us as f64 / 1e6)
-        .chain([f64::INFINITY]);
-    Histogram {
-        buckets: bounds.zip(latency.counts).collect(),
-        sum: latency.sum_us as f64 / 1e6,
-    }
 }
 
 fn clients(shell: &Shell, exposition: &mut Exposition) {
@@ -152,17 +138,17 @@ fn process(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_resident_memory_bytes",
         "Resident memory of this process",
-        crate::shell::metrics::process::resident_bytes() as f64,
+        process::resident_bytes() as f64,
     );
     exposition.counter_of(
         "torc_cpu_seconds",
         "CPU time of this process, user and system",
-        crate::shell::metrics::process::cpu_seconds(),
+        process::cpu_seconds(),
     );
     exposition.counters_of(
         "torc_thread_cpu_seconds",
         "CPU time of this process by thread: the node's, which runs the core, its shards', the store's",
-        crate::shell::metrics::process::thread_cpu_seconds()
+        process::thread_cpu_seconds()
             .into_iter()
             .map(|(thread, seconds)| (vec![("thread", thread)], seconds))
             .collect(),

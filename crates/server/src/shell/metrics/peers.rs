@@ -4,9 +4,9 @@ use torc_core::gossip::liveness::Liveness;
 use torc_core::site::admission::ShedReason;
 use torc_core::site::circuit::CircuitView;
 
-use crate::shell::Shell;
 use crate::shell::engine::notices::name;
-use crate::shell::metrics::exposition::{Exposition, Labels};
+use crate::shell::measures::exposition::{Exposition, Labels};
+use crate::shell::state::Shell;
 
 /// Queue lengths, shed requests, and the peers that are avoided.
 pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {

@@ -1,8 +1,9 @@
 //! Metrics of how a node is protected, and of whom it refuses.
 
-use crate::config::Allow;
-use crate::shell::common::Common;
-use crate::shell::metrics::exposition::Exposition;
+use torc_host::config::Allow;
+
+use crate::shell::measures::exposition::Exposition;
+use crate::shell::shared::Common;
 
 pub(super) fn security(common: &Common, exposition: &mut Exposition) {
     let (config, security) = (&common.config, &common.security);
@@ -35,7 +36,7 @@ pub(super) fn security(common: &Common, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_unauthenticated_connections",
         "Client connections that have yet to show a key",
-        security.strangers() as f64,
+        security.strangers.count() as f64,
     );
     let trust = security.peer_trust();
     let tokens = trust.fingerprints.iter().enumerate().map(|(line, fingerprint)| {

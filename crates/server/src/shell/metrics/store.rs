@@ -2,7 +2,7 @@
 
 use torc_store::{SYNC_BUCKET_BOUNDS_US, StoreStats};
 
-use crate::shell::metrics::exposition::{Exposition, Histogram, Labels};
+use crate::shell::measures::exposition::{Exposition, Histogram, Labels};
 
 pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
     for (name, help, value) in [

@@ -15,10 +15,10 @@ use torc_core::cluster::LinkSecurity;
 use torc_core::protocol::effect::ARRIVING_MS;
 use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
 
-use crate::shell::Shell;
-use crate::shell::peers::outgoing::Outgoing;
-use crate::shell::peers::relay;
-use crate::shell::stream::Stream;
+use crate::shell::links::outgoing::Outgoing;
+use crate::shell::net::stream::Stream;
+use crate::shell::node_api::relay;
+use crate::shell::state::Shell;
 
 const READ_BYTES: usize = 64 << 10;
 /// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn:

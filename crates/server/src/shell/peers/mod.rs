@@ -1,7 +1,255 @@
-//! The peer-facing network layer: founding and joining, dialling, and the connection to each peer.
+//! Membership: how this node joins a cluster, finds the others, and learns that it was removed.
+//! `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
 
-pub mod connection;
-pub mod links;
-pub mod membership;
-pub mod outgoing;
-pub mod relay;
+mod accept;
+mod bootstrap;
+mod connection;
+mod dial;
+mod handshake;
+mod remembered;
+mod startup;
+mod transport;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::Notify;
+use tokio::task::spawn_local;
+use torc_core::base::features;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::Member;
+use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
+use torc_core::cluster::ring::Ring;
+use torc_core::model::seal::Seals;
+use torc_host::config::peer_address;
+use torc_host::data_dir::departure::Departure;
+
+use crate::shell::clients;
+use crate::shell::state::Shell;
+use crate::shell::system::random::seed;
+pub use bootstrap::{enter, resume};
+pub use remembered::knows_others;
+
+/// How often a node proposes its new address or release until the cluster shows it.
+const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
+
+/// What the tasks of this module share.
+pub struct Membership {
+    shell: Rc<Shell>,
+    own: Hello,
+    /// Those of the configuration, which the handshake compares. A joining node can't know those of the cluster.
+    seals: Seals,
+    /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on
+    /// the change.
+    moved: RefCell<BTreeMap<NodeId, String>>,
+    /// What each peer said of itself when its last link was made.
+    linked: RefCell<BTreeMap<NodeId, Hello>>,
+    /// The last caller that this node does not know yet: the number of its ring, and its address.
+    ahead: Cell<Option<(u64, String)>>,
+    /// What the last ring said that had this node as a member.
+    has_handed_over: Cell<bool>,
+    departure: Cell<Option<Departure>>,
+    departed: Notify,
+    /// A link has ended.
+    unlinked: Notify,
+}
+
+impl Membership {
+    /// Answers other nodes and keeps up the links, from now on.
+    pub fn start(shell: &Rc<Shell>, listener: Option<TcpListener>) -> Rc<Self> {
+        let config = &shell.common.config;
+        let membership = Rc::new(Self {
+            shell: Rc::clone(shell),
+            own: config.hello(seed()),
+            seals: config.seals(),
+            moved: RefCell::default(),
+            linked: RefCell::default(),
+            ahead: Cell::default(),
+            has_handed_over: Cell::new(false),
+            departure: Cell::default(),
+            departed: Notify::new(),
+            unlinked: Notify::new(),
+        });
+        spawn_local(Rc::clone(&membership).follow_ring());
+        spawn_local(Rc::clone(&membership).describe());
+        if let Some(listener) = listener {
+            spawn_local(accept::accept(Rc::clone(&membership), listener));
+        }
+        spawn_local(dial::seek(Rc::clone(&membership)));
+        spawn_local(remembered::keep(Rc::clone(shell)));
+        membership
+    }
+
+    /// Waits until this node is no member any more.
+    pub async fn ended(&self) {
+        self.departed.notified().await;
+    }
+
+    /// How it ceased to be one, if it has.
+    pub fn departure(&self) -> Option<Departure> {
+        self.departure.get()
+    }
+
+    /// Begins to call each new member, and notices this node's own removal.
+    async fn follow_ring(self: Rc<Self>) {
+        let common = &self.shell.common;
+        let mut rings = common.rings();
+        let mut known = BTreeSet::new();
+        loop {
+            let ring = common.ring();
+            if ring.member(common.id).is_none() {
+                return self.depart();
+            }
+            self.has_handed_over.set(self.join_gate(&ring).has_handed_over());
+            self.end_unsafe_links(&ring);
+            let members: BTreeSet<NodeId> = ring.members().iter().map(|member| member.id).collect();
+            for &peer in members.difference(&known).filter(|id| **id != common.id) {
+                spawn_local(dial::keep_link(Rc::clone(&self), peer));
+            }
+            if !known.is_empty() && members.len() != known.len() {
+                match clients::connections_max(&common.config, members.len(), Some(common.clients.max())) {
+                    Ok(max) => common.clients.set_max(max),
+                    Err(error) => tracing::error!("{error}"),
+                }
+            }
+            known = members;
+            if rings.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// A node may have gone back to plain links in the moment in which its cluster was secured.
+    fn end_unsafe_links(&self, ring: &Ring) {
+        let (gate, linked) = (self.join_gate(ring), self.linked.borrow());
+        for (peer, _) in linked
+            .iter()
+            .filter(|(_, its)| !gate.may_share_with(its) || !gate.may_share_with(&self.own))
+        {
+            self.shell.engine.borrow_mut().links.renew(*peer);
+        }
+    }
+
+    /// Keeps this node's address, machine and release up to date in the cluster state.
+    async fn describe(self: Rc<Self>) {
+        let is_upgraded = self.shell.common.ring().cluster().has_feature(features::UPKEEP);
+        if let Some(machine) = self.own.member.machine.as_deref().filter(|_| !is_upgraded) {
+            tracing::warn!(
+                machine,
+                "the configured `machine` has no effect until all members are upgraded, so replicas may share it"
+            );
+        }
+        let mut rings = self.shell.common.rings();
+        loop {
+            let description = self.join_gate(&self.shell.common.ring()).description();
+            if let Some(command) = description.filter(|_| !self.shell.common.is_draining()) {
+                self.shell.engine.borrow_mut().propose(command);
+                tokio::time::sleep(DESCRIBE_EVERY).await;
+            } else if rings.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn depart(&self) {
+        let departure = if self.has_handed_over.get() {
+            Departure::Left
+        } else {
+            Departure::Removed
+        };
+        self.departure.set(Some(departure));
+        self.departed.notify_one();
+    }
+
+    fn join_gate<'a>(&'a self, ring: &'a Ring) -> JoinGate<'a> {
+        JoinGate {
+            id: self.shell.common.id,
+            own: &self.own,
+            cluster: ring.cluster(),
+            seals: &self.seals,
+        }
+    }
+
+    fn terms(&self) -> transport::Terms {
+        transport::Terms {
+            trust: self.shell.common.security.peer_trust(),
+            takes_plain: self.join_gate(&self.shell.common.ring()).takes_plain_links(),
+        }
+    }
+
+    fn hello(&self, to: Option<NodeId>) -> Hello {
+        let ring = self.shell.common.ring();
+        let standing = Some(Standing {
+            cluster: ring.cluster().id(),
+            node: self.shell.common.id,
+            ring: ring.cluster().epoch(),
+        });
+        Hello {
+            standing,
+            to,
+            ..self.own.clone()
+        }
+    }
+
+    /// Notes where a peer says that it is. Gives its id, or `None` if it is no peer.
+    fn meet(&self, hello: &Hello) -> Option<NodeId> {
+        let ring = self.shell.common.ring();
+        let peer = self.join_gate(&ring).peer(hello)?;
+        let mut moved = self.moved.borrow_mut();
+        if ring.cluster().member(peer)?.address == hello.member.address {
+            moved.remove(&peer);
+        } else {
+            moved.insert(peer, peer_address(&hello.member)?);
+        }
+        Some(peer)
+    }
+
+    fn is_linked(&self, peer: NodeId) -> bool {
+        self.shell.engine.borrow().links.is_connected(peer)
+    }
+
+    /// Two processes must not act as one member. Says so if the caller is the second one.
+    fn second_process(&self, caller: &Hello) -> Option<String> {
+        let peer = self.shell.common.ring().cluster().named(&caller.member.name)?;
+        let linked = self.linked.borrow();
+        let first = linked
+            .get(&peer)
+            .filter(|first| first.process != caller.process && self.is_linked(peer))?;
+        let Member { name, address, .. } = &first.member;
+        Some(format!(
+            "another process is connected as '{name}', from {address}; stop one of the two"
+        ))
+    }
+
+    /// Uses a connection as the link to a peer, until it ends.
+    async fn link(&self, peer: NodeId, hello: &Hello, call: handshake::Call) {
+        let name = &*hello.member.name;
+        if !self.seals.takes(hello.seals) {
+            tracing::warn!(
+                peer = name,
+                "a peer has another secret: contexts that it gives out are refused here; set `secret` to the same at \
+                 every node"
+            );
+        }
+        let security = call.security(hello);
+        // The cluster may have been secured during the handshake, and `end_unsafe_links` has then missed this link.
+        if self.shell.common.ring().cluster().is_secured() && !security.is_fit_for_secrets() {
+            return;
+        }
+        self.linked.borrow_mut().insert(peer, hello.clone());
+        let end = tokio::select! {
+            biased;
+            end = connection::run(&self.shell, peer, security, call.stream, call.buffer) => end,
+            never = self.renew_when_due(peer, call.proof) => match never {},
+        };
+        self.unlinked.notify_waiters();
+        tracing::info!(
+            peer = name,
+            reason = format!("{end:#}"),
+            "the connection to a peer ended"
+        );
+    }
+}

@@ -11,10 +11,10 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use torc_host::tls;
 
+use crate::shell::net::stream::Stream;
 use crate::shell::security::Security;
-use crate::shell::stream::Stream;
-use crate::tls;
 
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 

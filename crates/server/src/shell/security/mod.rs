@@ -2,35 +2,28 @@
 //! that it shows to clients. Each follows the files of the configuration and the cluster state while the node serves.
 
 pub mod audit;
-pub mod callers;
-mod certificate;
-mod files;
 mod handshakes;
-mod lacking;
-mod strangers;
+pub mod insecure_clients;
+mod reload;
+mod unauthenticated;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use tokio::sync::watch;
 use torc_core::access::{Access, Identity, Keyring, Rights, Secret};
 use torc_frontends::findings::table;
 use torc_frontends::http::api::Finding;
+use torc_host::config::{Allow, Config};
+use torc_host::files::secrets;
+use torc_host::security::certificate::ClientCertificate;
+use torc_host::security::files::{Files, PeerTrust};
 
-use crate::config::{Allow, Config};
-use crate::secrets;
-use crate::shell::security::audit::Audit;
-use crate::shell::security::handshakes::Handshakes;
-use crate::shell::security::lacking::Lacking;
-use crate::shell::security::strangers::Strangers;
-
-pub use certificate::{ClientCertificate, now_seconds};
-pub use files::{Files, PeerTrust, exceptions, exposures, hide_store};
-
-/// How often the files are read again.
-const READ_EVERY: Duration = Duration::from_secs(10);
+use audit::Audit;
+use handshakes::Handshakes;
+use insecure_clients::Lacking;
+use unauthenticated::Strangers;
 
 #[derive(Debug)]
 pub struct Security {
@@ -42,7 +35,7 @@ pub struct Security {
     peers: watch::Sender<Arc<PeerTrust>>,
     keyring: watch::Sender<Arc<Keyring>>,
     sources: Mutex<Sources>,
-    strangers: Arc<Strangers>,
+    pub strangers: Arc<Strangers>,
     /// `None` at an unsecured node.
     handshakes: Option<Handshakes>,
     /// How many clients have refused the certificate since one has accepted it.
@@ -101,6 +94,16 @@ impl Security {
 
     pub fn is_secured(&self) -> bool {
         self.handshakes.is_some()
+    }
+
+    /// True if the configuration lists this exception in `allow`.
+    pub fn allows(&self, exception: Allow) -> bool {
+        self.config.allows(exception)
+    }
+
+    /// The user whose key this is. If the client has named a user, the key must be that user's.
+    pub fn owner_of_key(&self, user: Option<&[u8]>, key: &[u8]) -> Option<Identity> {
+        self.keyring.borrow().authenticate(user, secrets::hash(key)).cloned()
     }
 
     /// True while a file can't be used, so that what it held before stays in force.
@@ -162,43 +165,9 @@ impl Security {
             self.issue_if_due(&mut sources);
         }
     }
+}
 
-    async fn keep_reading(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(READ_EVERY).await;
-            let security = Arc::clone(&self);
-            // A file may lie on a network's disk.
-            let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
-            let Ok(files) = read.await else { return };
-            let errors = self.take(files);
-            let told = std::mem::replace(&mut lock(&self.sources).errors, errors.clone());
-            for error in errors.iter().filter(|error| !told.contains(*error)) {
-                tracing::error!(error, "a file can't be used: what it held before stays in force");
-            }
-        }
-    }
-
-    /// Puts into force what could be read, and gives the errors of the rest.
-    fn take(&self, files: Files) -> Vec<String> {
-        if !self.peer_trust().is_like(&files.peers) {
-            let tokens = files.peers.fingerprints.join(", ");
-            tracing::info!(tokens, "links between nodes are encrypted; the first token issues");
-            self.peers.send_replace(Arc::new(files.peers));
-        }
-        let mut sources = lock(&self.sources);
-        if let Some(passwords) = files.passwords.filter(|passwords| *passwords != sources.passwords) {
-            tracing::info!(count = passwords.len(), "the passwords are read");
-            sources.passwords = passwords;
-            self.publish_keys(&sources);
-        }
-        if let Some(own) = files.certificate {
-            sources.certificate = Some(own);
-        }
-        sources.names = files.names;
-        self.issue_if_due(&mut sources);
-        files.errors
-    }
-
+impl Security {
     fn publish_keys(&self, sources: &Sources) {
         let hashes = Vec::from_iter(sources.passwords.iter().map(|it| secrets::hash(it.expose())));
         let mut keyring = Keyring::new(sources.access.as_deref(), &hashes);

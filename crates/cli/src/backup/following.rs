@@ -1,0 +1,95 @@
+//! Follows a job to its end. Its progress goes to stderr: a spinner on a terminal, else a line every few seconds.
+
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar};
+use serde_json::json;
+use torc_frontends::http::api::{BackupJob, BackupJobState, BackupStatus};
+use torc_host::escaping::one_line;
+
+use super::STATUS;
+use crate::failure::{self, Failure, UNKNOWN};
+use crate::session::Session;
+use crate::terminal::note;
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+const LINE_EVERY: Duration = Duration::from_secs(5);
+/// A node may restart meanwhile.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> {
+    let bar = (std::io::stderr().is_terminal() && !session.json).then(ProgressBar::new_spinner);
+    let mut line_at = Instant::now() + LINE_EVERY;
+    let ended = loop {
+        let job = look(session, number);
+        let Some(job) = job
+            .as_ref()
+            .ok()
+            .filter(|job| ![BackupJobState::Done, BackupJobState::Failed].contains(&job.state))
+        else {
+            break job;
+        };
+        match &bar {
+            Some(bar) => bar.set_message(words(job)),
+            None if Instant::now() >= line_at && !session.json => {
+                line_at = Instant::now() + LINE_EVERY;
+                note(&words(job));
+            }
+            None => {}
+        }
+        std::thread::sleep(LOOK_EVERY);
+    };
+    bar.inspect(ProgressBar::finish_and_clear);
+    let job = ended.map_err(|why| Failure {
+        code: UNKNOWN,
+        error: json!({
+            "error": why.error["error"],
+            "message": format!("{}; the job may go on: see `torc backup status`", why.message()),
+            "outcome": "unknown",
+        }),
+    })?;
+    if job.state == BackupJobState::Failed {
+        let mut failure = Failure::local("job_failed", words(&job));
+        failure.error["job"] = json!(job);
+        return Err(failure);
+    }
+    session.tell(&json!(job), &words(&job));
+    Ok(())
+}
+
+fn look(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
+    let began = Instant::now();
+    let read = || {
+        let jobs = session.read::<BackupStatus>(STATUS)?.jobs;
+        let is_behind = jobs.iter().all(|job| job.number < number);
+        jobs.into_iter()
+            .find(|job| job.number == number)
+            .ok_or_else(|| match is_behind {
+                true => Failure::local("unavailable", "the node has not heard of the job"),
+                false => Failure::local("not_found", "the job has ended, and so has a later one of its kind"),
+            })
+    };
+    failure::retry(read, |why| why.is_inconclusive() && began.elapsed() < SILENCE_MAX)
+}
+
+/// One line.
+pub(super) fn words(job: &BackupJob) -> String {
+    let (what, amount) = (
+        format!("{} {}", job.kind, job.backup),
+        format!("{} records, {}", HumanCount(job.records), HumanBytes(job.bytes)),
+    );
+    one_line(match (&job.state, &job.error) {
+        (_, Some(why)) => format!("The {what} has failed: {why}"),
+        (BackupJobState::Done, _) => format!("The {what} is done: {amount} in {:.1} s.", job.seconds),
+        (state, _) => {
+            let share = job.share_done.map(|share| format!(" {:.0} %", share * 100.0));
+            let rate = job
+                .records_per_second
+                .map(|rate| format!("; {} records a second", HumanCount(rate)));
+            let left = (job.seconds_left).map(|left| format!(", {} left", HumanDuration(Duration::from_secs(left))));
+            let [share, rate, left] = [share, rate, left].map(Option::unwrap_or_default);
+            format!("{what}: {state}{share}; {amount}{rate}{left}")
+        }
+    })
+}

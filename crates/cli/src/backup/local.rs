@@ -1,0 +1,91 @@
+//! What `torc backup` does without a cluster.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::sync::mpsc;
+use torc_backup::{Archive, Worker};
+use torc_core::access::Secret;
+use torc_frontends::http::api::{BackupsView, Verification};
+use torc_host::archive;
+use torc_host::config::Config;
+use torc_host::escaping::one_line;
+use torc_host::files::secrets;
+
+use crate::failure::Failure;
+use crate::session::Session;
+use crate::setup;
+use crate::terminal::progress::Progress;
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+pub(super) fn list(config: &Path) -> Result<BackupsView, Failure> {
+    at_target(config, async |archive| archive::list(&archive, None).await)
+}
+
+pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -> Result<(), Failure> {
+    let (id, records) = at_target(config, async |archive| {
+        let found = archive
+            .list()
+            .await?
+            .find(request.backup.as_deref().unwrap_or("latest"), None)?;
+        let (manifest, counted) = (
+            archive.manifest(&found.path, request.unencrypted).await?,
+            Arc::<Mutex<_>>::default(),
+        );
+        let rate = request.bytes_per_second.unwrap_or(0);
+        let worker = Worker::new(archive, rate, Arc::clone(&counted), mpsc::unbounded_channel().0);
+        let mut progress = Progress::new("verified", Some(manifest.records()));
+        let mut work = std::pin::pin!(torc_backup::verify(&worker, &manifest, false));
+        loop {
+            let ended = tokio::time::timeout(LOOK_EVERY, &mut work).await;
+            let more = counted.lock().unwrap_or_else(PoisonError::into_inner).records - progress.records();
+            progress.add(more, more);
+            if let Ok(verdict) = ended {
+                let records = progress.finish(true);
+                return verdict.map(|()| (found.id, records));
+            }
+        }
+    })?;
+    let words = one_line(format!("The backup {id} is sound: {records} records."));
+    session.tell(&json!({ "backup": id, "state": "done", "records": records }), &words);
+    Ok(())
+}
+
+fn at_target<T>(config: &Path, work: impl AsyncFnOnce(Archive) -> torc_backup::Result<T>) -> Result<T, Failure> {
+    let config =
+        Config::load(Some(config), |_| {}).map_err(|problems| Failure::local("bad_config", problems.to_string()))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::local("failed", error.to_string()))?;
+    let patience = Duration::from_secs(config.backup.patience_seconds).min(3 * archive::REQUEST_PATIENCE);
+    let done = runtime.block_on(async { work(archive::open(&config.backup, patience)?).await });
+    runtime.shutdown_background();
+    done.map_err(|error| Failure::local("failed", error.to_string()))
+}
+
+pub(super) fn new_key(file: &Path, session: &Session) -> Result<(), Failure> {
+    let (key, path) = (
+        secrets::draw().map_err(|error| Failure::local("failed", error.to_string()))?,
+        file.display(),
+    );
+    secrets::create(file, Secret::new([key.expose(), b"\n"].concat()).expose()).map_err(|error| {
+        let text = match error.kind() {
+            ErrorKind::AlreadyExists => {
+                format!("{path} exists, and was left as it is: backups may need it; name another file")
+            }
+            _ => format!("cannot make {path}: {error}"),
+        };
+        Failure::local("failed", text)
+    })?;
+    let mut words = format!(
+        "{path} holds a new key. Give it to every node, and keep a copy elsewhere: no backup opens without it."
+    );
+    if let Some(more) = setup::give_to_service(file) {
+        words = format!("{words} {more}");
+    }
+    session.tell(&json!({ "file": path.to_string() }), &one_line(words));
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! `torc restore`: shows what a restore would do, asks, and follows it.
+
+use clap::{ArgGroup, Args};
+use http::Method;
+use indicatif::HumanBytes;
+use serde_json::json;
+use torc_core::access::TABLE_PREFIX;
+use torc_core::base::limits::REPLICAS_MAX;
+use torc_frontends::http::api::{PlacementView, Restore, RestorePlan};
+use torc_host::escaping::one_line;
+
+use super::Pace;
+use crate::failure::{Failure, Intent};
+use crate::flags::consent::Consent;
+use crate::flags::values::placement;
+use crate::session::{Session, typed};
+use crate::terminal::{note, print_line};
+
+/// `torc restore`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("what").required(true).args(["bucket", "all"])))]
+pub struct RestoreArgs {
+    /// The backup's ID, or `latest` for this cluster's last good one
+    id: String,
+    /// One bucket; ddb.NAME for a table, ddb. for all tables
+    #[arg(long)]
+    bucket: Option<String>,
+    /// All buckets and tables, and which Redis database is which
+    #[arg(long)]
+    all: bool,
+    /// Give the bucket or table another name, beside the one that is there
+    #[arg(long = "as", value_name = "NAME", conflicts_with = "all")]
+    new_name: Option<String>,
+    /// Drop the buckets and tables that have the names, with all later writes, once the backup is loaded
+    #[arg(long)]
+    replace: bool,
+    /// Consistent buckets and tables come back as of this moment, such as 2026-12-24T09:30:00Z
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Add the backup's users that the cluster lacks, with the keys that they had
+    #[arg(long)]
+    users: bool,
+    /// Take a backup that is not encrypted, though `backup.key_file` is set
+    #[arg(long)]
+    unencrypted: bool,
+    /// Copies of each record [default: as in the backup]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
+    n: Option<u8>,
+    /// Copies by data centre, such as dc1=2,dc2=1 [default: as in the backup]
+    #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
+    placement: Option<PlacementView>,
+    #[command(flatten)]
+    pace: Pace,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
+    let mut request = Restore {
+        backup: args.id,
+        bucket: args.bucket,
+        all: args.all,
+        new_name: args.new_name,
+        replace: args.replace,
+        users: args.users,
+        unencrypted: args.unencrypted,
+        until: args.until,
+        n: args.n,
+        placement: args.placement,
+        bytes_per_second: args.pace.bytes_per_second(),
+    };
+    let plan: RestorePlan =
+        typed(&session.send(Intent::Read, Method::POST, "/v1/restore/plan", &[], &json!(request))?)?;
+    if !session.json {
+        describe(&plan, &request)
+            .iter()
+            .for_each(|line| print_line(&one_line(line)));
+    }
+    args.consent.ask("Restore?", session.json)?;
+    // A later backup may end while the question is open. With a time, that changes nothing.
+    if request.backup == "latest" && request.until.is_none() {
+        request.backup = plan.backup;
+    }
+    args.pace.run(session, "/v1/restore", &request)?;
+    if request.all && !session.json {
+        note("Once it is done, run `torc backup now`: this cluster's last backup is from before the restore.");
+    }
+    Ok(())
+}
+
+fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
+    let (content, id) = (&plan.content, &plan.backup);
+    let mut lines = vec![format!(
+        "The backup {id} of cluster '{}' began at {}.",
+        content.cluster, content.began_at
+    )];
+    lines.extend((request.until.iter()).map(|until| format!("Consistent buckets and tables come back as of {until}.")));
+    for (former, name) in &plan.names {
+        let fate = match plan.replaced.contains(name) {
+            true => ": REPLACES the bucket that is there, with its settings and all its later writes",
+            false if request.replace && name.starts_with(TABLE_PREFIX) => {
+                ": REPLACES an unprotected table of that name"
+            }
+            false => "",
+        };
+        let renamed = if former == name {
+            String::new()
+        } else {
+            format!(" as {name}")
+        };
+        lines.push(format!("  {former}{renamed}{fate}"));
+    }
+    let missing = content.missing.iter().filter(|_| request.all);
+    lines.extend(missing.map(|(name, why)| format!("  {name} is NOT in the backup: {why}")));
+    if !plan.users.is_empty() {
+        lines.push(format!(
+            "Users that return, with keys that may have been revoked since: {}.",
+            plan.users.join(", ")
+        ));
+    }
+    lines.extend(plan.notes.iter().cloned());
+    let (bytes, free) = (HumanBytes(plan.bytes), HumanBytes(plan.free_bytes));
+    lines.push(format!("The copies take up to {bytes}; the nodes have {free} free."));
+    lines
+}

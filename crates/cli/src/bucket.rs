@@ -1,0 +1,302 @@
+//! `torc bucket`: show, create, change and drop buckets.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+
+use clap::{Args, Subcommand};
+use comfy_table::{Table, TableStyle};
+use http::Method;
+use indicatif::HumanBytes;
+use serde_json::{Value, json};
+use torc_core::base::limits::{GROUPS_MAX, REPLICAS_MAX};
+use torc_core::model::bucket::{Eviction, POOL};
+use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
+use torc_host::config::ByteSize;
+use torc_host::escaping::one_line;
+
+use crate::client::paths::path;
+use crate::cluster;
+use crate::failure::{Failure, Intent};
+use crate::flags::consent::Consent;
+use crate::flags::values;
+use crate::session::buckets::read;
+use crate::session::{Session, dynamodb, typed};
+use crate::terminal::{note, print_line, shown};
+
+/// `torc bucket`.
+#[derive(Debug, Subcommand)]
+pub enum BucketCommand {
+    /// List all buckets, and DynamoDB's tables and global indexes
+    List,
+    /// Show one bucket
+    Show {
+        /// Its name
+        name: String,
+    },
+    /// Create a bucket
+    Create(Settings),
+    /// Change the settings that are named; mode, conflict, durability and storage can't change
+    Set(Settings),
+    /// Delete a bucket, a table or a global index with all its records
+    Drop {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// A bucket's settings, named as over HTTP. The node validates them.
+#[derive(Debug, Args)]
+pub struct Settings {
+    /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
+    pub name: String,
+    /// Copies of each record [new buckets: 3]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
+    n: Option<u8>,
+    /// Copies by data centre, such as dc1=2,dc2=1 [new buckets: spread]
+    #[arg(long, value_name = "DC=N,...|spread", value_parser = values::placement)]
+    placement: Option<PlacementView>,
+    /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets:
+    /// quorum]
+    #[arg(long, value_parser = values::quorum)]
+    r: Option<String>,
+    /// Answers that a write waits for [new buckets: quorum]
+    #[arg(long, value_parser = values::quorum)]
+    w: Option<String>,
+    /// Time to live of writes that name none: seconds, or a time such as 1h [new buckets: none]
+    #[arg(long, value_name = "TIME|none", value_parser = ttl)]
+    ttl: Option<Ttl>,
+    /// Longest value [new buckets: 1MiB]
+    #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
+    value_bytes_max: Option<u32>,
+    /// Most siblings that a put may leave [new buckets: 100]
+    #[arg(long, value_name = "COUNT")]
+    siblings_max: Option<u32>,
+    /// Size of a consistent bucket, such as 10GiB; 0 for no limit [new buckets: 0]
+    #[arg(long, value_name = "SIZE", value_parser = ByteSize::parse)]
+    bytes_max: Option<ByteSize>,
+    /// Which keys are evicted at that size, as Redis's maxmemory-policy [new buckets: noeviction]
+    #[arg(long, value_name = "POLICY", value_parser = Eviction::NAMES)]
+    eviction: Option<String>,
+    /// Spread a consistent bucket over Raft groups that split as it grows; a number is the least that it has [new
+    /// buckets: one group, which never splits]
+    #[arg(long, value_name = "auto|COUNT", value_parser = groups)]
+    groups: Option<u16>,
+    /// All commands of a Redis pipeline keep their order, or those of one slot, so that a split bucket's groups work
+    /// side by side [new buckets: connection]
+    #[arg(long, value_parser = ["connection", "key"])]
+    pipeline_order: Option<String>,
+    /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
+    #[arg(long, value_parser = ["available", "consistent"])]
+    mode: Option<String>,
+    /// Concurrent writes are all kept, or the last one wins [new buckets: siblings]
+    #[arg(long, value_parser = ["siblings", "lww"])]
+    conflict: Option<String>,
+    /// A write counts once it is synced to disk, or once it is applied [new buckets on disk: synced]
+    #[arg(long, value_parser = ["synced", "buffered"])]
+    durability: Option<String>,
+    /// Where records live [new buckets: disk]
+    #[arg(long, value_parser = ["disk", "memory"])]
+    storage: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+impl Settings {
+    fn body(&self) -> BucketSettings {
+        BucketSettings {
+            name: Some(self.name.clone()),
+            mode: self.mode.as_deref().map(Into::into),
+            n: self.n,
+            n_wanted: None,
+            r: self.r.as_deref().map(Into::into),
+            w: self.w.as_deref().map(Into::into),
+            conflict: self.conflict.as_deref().map(Into::into),
+            durability: self.durability.as_deref().map(Into::into),
+            storage: self.storage.as_deref().map(Into::into),
+            ttl: self.ttl,
+            value_bytes_max: self.value_bytes_max,
+            siblings_max: self.siblings_max,
+            bytes_max: self.bytes_max.map(|size| size.0),
+            eviction: self.eviction.clone(),
+            groups: self.groups,
+            pipeline_order: self.pipeline_order.as_deref().map(Into::into),
+            placement: self.placement.clone(),
+        }
+    }
+}
+
+fn groups(text: &str) -> Result<u16, String> {
+    let count = if text == "auto" { Some(1) } else { text.parse().ok() };
+    let count = count.filter(|count| (1..=GROUPS_MAX).contains(count));
+    count.ok_or_else(|| format!("write auto, or a number from 1 to {GROUPS_MAX}"))
+}
+
+fn ttl(text: &str) -> Result<Ttl, String> {
+    (text != "none").then(|| values::ttl(text)).transpose().map(Ttl)
+}
+
+pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure> {
+    match command {
+        BucketCommand::List => {
+            let answer = session.json_of("/v1/buckets")?;
+            if session.json {
+                print_line(&answer.to_string());
+                return Ok(());
+            }
+            let all: BucketsView = typed(&answer)?;
+            print_line(&table(&all));
+            if let Some(why) = all.tables_error {
+                note(&format!("torc: warning: {why}"));
+            }
+            Ok(())
+        }
+        BucketCommand::Show { name } => {
+            let bucket = session.json_of(&path(name))?;
+            show(&bucket, session)?;
+            if !session.json {
+                show_groups(dynamodb::named_by(name).map_or(name.as_str(), |_| POOL), session)?;
+            }
+            Ok(())
+        }
+        BucketCommand::Create(settings) => put(settings, "if-none-match", session),
+        BucketCommand::Set(settings) => {
+            // The node refuses a table, and says what to use.
+            if dynamodb::named_by(&settings.name).is_none() {
+                ask_about_fewer_copies(settings, session)?;
+            }
+            put(settings, "if-match", session)?;
+            let moves_data = settings.n.is_some() || settings.placement.is_some();
+            // The bucket has changed, even if something blocks its moves.
+            if moves_data
+                && !session.json
+                && let Err(why) = cluster::plan(&ChangeBody::default(), session)
+            {
+                let why = why.message();
+                note(&format!(
+                    "The bucket is changed, but its partitions can't move yet: {why}"
+                ));
+            }
+            Ok(())
+        }
+        BucketCommand::Drop { name, consent } => {
+            session.json_of(&path(name))?;
+            consent.ask(
+                &format!("Delete bucket '{name}' and all its records for good?"),
+                session.json,
+            )?;
+            match dynamodb::named_by(name) {
+                Some(table) => dynamodb::delete(table, session)?,
+                None => drop(session.send(Intent::Change, Method::DELETE, &path(name), &[], &Value::Null)?),
+            }
+            session.tell(&json!({ "dropped": name }), &format!("bucket '{name}' is dropped"));
+            Ok(())
+        }
+    }
+}
+
+fn show_groups(bucket: &str, session: &mut Session) -> Result<(), Failure> {
+    let groups = session.groups_of(bucket)?;
+    let sizes = match groups.iter().any(|group| group.slots.is_some()) {
+        true => cluster::group_sizes(bucket, session)?,
+        false => BTreeMap::new(),
+    };
+    for group in groups {
+        let size = group.slots.as_ref().and_then(|slots| sizes.get(slots));
+        let size = size.map_or_else(String::new, |bytes| format!("; {}", HumanBytes(*bytes)));
+        let name = group
+            .slots
+            .map_or_else(|| "group".into(), |slots| format!("slots {slots}"));
+        print_line(&one_line(format!("{name:16} {}{size}", group.message)));
+    }
+    Ok(())
+}
+
+fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<(), Failure> {
+    let wanted = match &settings.placement {
+        Some(PlacementView::ByDc(by_dc)) => Some(by_dc.values().copied().fold(0, u8::saturating_add)),
+        Some(PlacementView::Named(_)) | None => settings.n,
+    };
+    let now = read(&settings.name, session)?.n;
+    match wanted {
+        Some(n) if (1..now).contains(&n) => settings
+            .consent
+            .ask(&format!("Keep {n} of the {now} copies of each record?"), session.json),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
+    let (target, headers) = (path(&settings.name), [(condition, "*")]);
+    let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings.body()))?;
+    show(&bucket, session)?;
+    let BucketView {
+        n: has,
+        n_wanted: wants,
+        ..
+    } = typed(&bucket)?;
+    if !session.json && has != wants {
+        print_line(&format!(
+            "Copies of each record: {has} now, {wants} once there are enough nodes and the partitions have moved."
+        ));
+    }
+    Ok(())
+}
+
+/// Only a terminal gets the column `split`: scripts may take the last word of a line for its storage.
+fn table(all: &BucketsView) -> String {
+    let (mut table, is_for_person) = (Table::new(), std::io::stdout().is_terminal());
+    let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
+    let header = columns.into_iter().chain(is_for_person.then_some("split"));
+    table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
+    for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
+        let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
+        let (durability, storage) = (bucket.durability.as_str(), bucket.storage.as_str());
+        let cells = [
+            name,
+            mode,
+            conflict(bucket),
+            &n,
+            &bucket.r,
+            &bucket.w,
+            durability,
+            storage,
+        ];
+        let cells = cells.into_iter().chain(is_for_person.then(|| split(bucket, all)));
+        table.add_row(Vec::from_iter(cells.map(one_line)));
+    }
+    table.trim_fmt()
+}
+
+/// Tables and their indexes are split with their pool.
+fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
+    let groups = match bucket.mode {
+        BucketMode::Consistent => bucket.groups,
+        BucketMode::Table | BucketMode::Index => all.pool.as_ref().and_then(|pool| pool.groups),
+        _ => return "-",
+    };
+    groups.map_or("no", |_| "yes")
+}
+
+/// Prints every field, also those that this release does not know.
+fn show(answer: &Value, session: &Session) -> Result<(), Failure> {
+    let mut settings = answer.clone();
+    settings["conflict"] = conflict(&typed(answer)?).into();
+    let fields = settings.as_object().into_iter().flatten();
+    let lines = Vec::from_iter(fields.map(|(field, value)| format!("{field:16} {}", shown(value))));
+    session.tell(answer, &lines.join("\n"));
+    Ok(())
+}
+
+/// A consistent bucket or a table has no conflicts, whatever its field says.
+fn conflict(bucket: &BucketView) -> &str {
+    if matches!(
+        bucket.mode,
+        BucketMode::Consistent | BucketMode::Table | BucketMode::Index
+    ) {
+        "-"
+    } else {
+        bucket.conflict.as_str()
+    }
+}

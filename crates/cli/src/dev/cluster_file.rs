@@ -1,0 +1,106 @@
+//! `DIR/cluster.json`: who runs where, for scripts and tests. Written by rename, so that a reader sees a whole file.
+
+use std::path::Path;
+
+use comfy_table::{Table, TableStyle};
+use serde::{Deserialize, Serialize};
+use torc_host::config::{DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
+use torc_host::http_client::Endpoint;
+
+use super::plan::NodePlan;
+
+/// One node of the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub struct Entry {
+    pub name: String,
+    pub pid: u32,
+    pub dir: String,
+    peer: String,
+    pub http: String,
+    pub resp: String,
+    /// Only if the node is to serve it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dynamodb: Option<String>,
+    /// Likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    memcached: Option<String>,
+    /// Only in a secured cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    admin_socket: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct ClusterFile {
+    nodes: Vec<Entry>,
+}
+
+impl Entry {
+    /// A node and the process that it runs in.
+    pub fn new(node: &NodePlan, pid: u32) -> Self {
+        Self {
+            name: node.name.clone(),
+            pid,
+            dir: node.dir.display().to_string(),
+            peer: node.address(PEER_PORT),
+            http: node.address(HTTP_PORT),
+            resp: node.address(RESP_PORT),
+            dynamodb: node.serves_dynamodb().then(|| node.address(DYNAMODB_PORT)),
+            memcached: node.serves_memcached().then(|| node.address(MEMCACHED_PORT)),
+            admin_socket: node.admin_socket().map(|path| path.display().to_string()),
+        }
+    }
+
+    /// Where it answers this program without a key.
+    pub fn endpoint(&self) -> Endpoint {
+        match &self.admin_socket {
+            Some(path) => Endpoint::Unix(path.into()),
+            None => Endpoint::Plain(self.http.clone()),
+        }
+    }
+}
+
+/// Writes the file.
+///
+/// # Errors
+/// The directory can't be written to.
+pub fn write(dir: &Path, nodes: Vec<Entry>) -> std::io::Result<()> {
+    let text = serde_json::to_string(&ClusterFile { nodes }).map_err(std::io::Error::other)?;
+    let path = dir.join("cluster.json.new");
+    std::fs::write(&path, text + "\n")?;
+    std::fs::rename(path, dir.join("cluster.json"))
+}
+
+/// The nodes that the file named last; none if it can't be read.
+pub fn read(dir: &Path) -> Vec<Entry> {
+    let text = std::fs::read(dir.join("cluster.json")).unwrap_or_default();
+    serde_json::from_slice(&text).map_or_else(|_| Vec::new(), |file: ClusterFile| file.nodes)
+}
+
+/// Prints nodes as a table.
+pub fn print(nodes: &[Entry]) {
+    let mut table = Table::new();
+    table.load_style(TableStyle::new()).set_header([
+        "node",
+        "pid",
+        "HTTP",
+        "Redis",
+        "DynamoDB",
+        "memcached",
+        "directory",
+    ]);
+    for node in nodes {
+        let (pid, dynamodb) = (node.pid.to_string(), node.dynamodb.as_deref().unwrap_or("-"));
+        let memcached = node.memcached.as_deref().unwrap_or("-");
+        table.add_row([
+            &*node.name,
+            &pid,
+            &node.http,
+            &node.resp,
+            dynamodb,
+            memcached,
+            &node.dir,
+        ]);
+    }
+    println!("{}", table.trim_fmt());
+}

@@ -1,0 +1,406 @@
+//! `torc export`: the records of buckets as JSON lines, each whole, so that dots, contexts and expiry survive an
+//! import.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use clap::{ArgGroup, Args};
+use http::Method;
+use serde::Deserialize;
+use serde_json::json;
+use torc_core::model::bucket::POOL;
+use torc_frontends::http::api::{BucketMode, BucketView};
+use torc_host::config::home;
+use torc_redis::Piece;
+
+use super::lines::{Content, Line};
+use super::output::Output;
+use super::pieces::Pieces;
+use super::proof::{self, NO_RECORDS, Prover, Sum};
+use super::settings::Settings;
+use super::sources::buckets_in;
+use super::tables;
+use crate::client::paths::path;
+use crate::client::percent;
+use crate::failure::{Failure, Intent};
+use crate::flags::values;
+use crate::session::workers::Pool;
+use crate::session::{Session, dynamodb};
+use crate::terminal::progress::Progress;
+use crate::terminal::{note, print_line, shown};
+
+/// The file that marks a directory whose export did not finish.
+pub const INCOMPLETE: &str = "INCOMPLETE";
+/// Records that one request asks for.
+const PAGE_ITEMS: usize = 1_000;
+
+/// `torc export`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
+pub struct ExportArgs {
+    /// The bucket, or ddb.NAME for a DynamoDB table
+    pub bucket: Option<String>,
+    /// The file to write; an older one stays until the new one is complete [default: standard output]
+    #[arg(long, short, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
+    pub output: Option<PathBuf>,
+    /// Where to write a table's schema and the check of its items [default: NAME.table.json beside the file of -o]
+    #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
+    pub table: Option<PathBuf>,
+    /// Export every bucket and table, each into a file of its name in this directory, and their settings
+    #[arg(long, value_name = "DIR", value_parser = home::parser())]
+    pub all: Option<PathBuf>,
+    /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a
+    /// consistent bucket always needs its majority
+    #[arg(long, default_value = "quorum", value_parser = values::quorum)]
+    pub r: String,
+}
+
+/// What `/v1/records/{bucket}` answers.
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<Item>,
+    next: Option<String>,
+}
+
+/// Key and sort key are percent-encoded, the record's stored form is in base64.
+#[derive(Deserialize)]
+struct Item {
+    key: String,
+    sort: String,
+    record: String,
+}
+
+/// Records of a bucket, to be written as lines.
+struct Part {
+    items: Vec<Item>,
+    is_consistent: bool,
+}
+
+/// Lines that still lack their proof, each with its digest.
+type Lines = Vec<(Vec<u8>, u64)>;
+
+/// The threads that format lines. They fail only on a signal.
+type Scribes = Pool<Part, Result<Lines, Failure>>;
+
+/// Reads one bucket after another. One that can't be read does not keep the others from being exported.
+pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
+    if args.table.is_some() && args.bucket.as_deref().and_then(dynamodb::named_by).is_none() {
+        let text = "--table names a file for the schema of a DynamoDB table, ddb.NAME";
+        return Err(Failure::local("bad_request", text));
+    }
+    let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
+    let mut scribes = Pool::start(session, |_, part| Ok(lines(&part)))?;
+    let has_files = args.output.is_some() || args.all.is_some();
+    let mut directory = args
+        .all
+        .as_ref()
+        .map(|dir| Directory::begin(dir, session))
+        .transpose()?;
+    let buckets = match &directory {
+        Some(directory) => Vec::from_iter(directory.settings.names()),
+        None => Vec::from_iter(args.bucket.clone()),
+    };
+    for (at, bucket) in buckets.into_iter().enumerate() {
+        if let Some(why) = directory
+            .as_mut()
+            .and_then(|directory| directory.unlisted.take_if(|_| bucket == POOL))
+        {
+            missing.push((bucket, why));
+            continue;
+        }
+        let path = args
+            .all
+            .as_ref()
+            .map(|dir| file_of(dir, &bucket))
+            .or(args.output.clone());
+        let output = path.as_deref().map_or_else(|| Ok(Output::stdout()), Output::create);
+        let output = output.map_err(unwritable)?;
+        if has_files && at == 0 {
+            scribes.fail_on_signals().map_err(unwritable)?;
+        }
+        let table = match &directory {
+            Some(directory) => directory.settings.tables.get(&bucket).map(String::as_str),
+            None => dynamodb::named_by(&bucket),
+        };
+        let written = match table {
+            Some(table) => {
+                let beside = path.filter(|_| matches!(output, Output::File(..)));
+                let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
+                tables::export::write(table, output, schema, session, |items| {
+                    progress.add(items, 0);
+                    // A signal shows there.
+                    scribes.discard()
+                })
+            }
+            None => write_bucket(&bucket, args, output, session, &mut scribes, &mut progress),
+        };
+        match written {
+            Ok(sum) => {
+                if let Some(directory) = &mut directory {
+                    directory.settings.files.get_or_insert_default().insert(bucket, sum);
+                    directory.write_lists().map_err(unwritable)?;
+                }
+            }
+            Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
+            Err(why) => {
+                scribes.discard()?;
+                missing.push((bucket, why));
+            }
+        }
+    }
+    if !missing.is_empty() {
+        return Err(incomplete(&missing, args));
+    }
+    let records = progress.finish(session.json);
+    if session.json {
+        let summary = json!({ "records": records }).to_string();
+        // Standard output is the export unless a file is.
+        if has_files {
+            print_line(&summary);
+        } else {
+            note(&summary);
+        }
+    }
+    Ok(())
+}
+
+fn write_bucket(
+    bucket: &str,
+    args: &ExportArgs,
+    mut output: Output,
+    session: &mut Session,
+    scribes: &mut Scribes,
+    progress: &mut Progress,
+) -> Result<Sum, Failure> {
+    let mut prover = Prover::default();
+    copy(bucket, &args.r, session, scribes, |lines| {
+        let (lines, mut text) = (lines?, Vec::new());
+        for (line, digest) in &lines {
+            prover.push(line, *digest, &mut text);
+        }
+        progress.add(lines.len() as u64, 0);
+        output.write(&text).map_err(unwritable)
+    })?;
+    let (last_line, sum) = prover.finish();
+    let needs_mark = sum.records == 0 && args.all.is_none();
+    let written = output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line });
+    written.and_then(|()| output.finish()).map(|()| sum).map_err(unwritable)
+}
+
+/// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks
+/// complete.
+struct Directory<'a> {
+    path: &'a Path,
+    settings: Settings,
+    /// Why the tables are unknown. The pool's name then stands for them in the lists, and never gets a file.
+    unlisted: Option<Failure>,
+}
+
+impl<'a> Directory<'a> {
+    fn begin(path: &'a Path, session: &mut Session) -> Result<Self, Failure> {
+        let mut settings = Settings::of_cluster(session)?;
+        if !settings.has_databases() && !session.json {
+            note(
+                "note: this backup has only the buckets that the key may read; and without `monitor`, it does not say \
+                 which bucket is which Redis database",
+            );
+        }
+        let mut unlisted = None;
+        if settings.may_have_tables {
+            settings.tables = tables::export::all(session).unwrap_or_else(|why| {
+                unlisted = Some(why.reworded(|why| format!("its tables can't be listed. {why}")));
+                [(POOL.to_owned(), String::new())].into()
+            });
+        }
+        std::fs::create_dir_all(path).map_err(unwritable)?;
+        // Such a file may be the only copy of a dropped bucket, so it stays.
+        let mut left_over = buckets_in(path).map_err(unwritable)?;
+        left_over.retain(|bucket| match dynamodb::named_by(bucket) {
+            Some(_) => unlisted.is_none() && !settings.tables.contains_key(bucket),
+            None => settings.kind_of(bucket).is_none(),
+        });
+        for bucket in left_over.iter().filter(|_| !session.json) {
+            let file = file_of(path, bucket);
+            note(&format!(
+                "note: {} is of no bucket of this cluster: it stays, and is no part of this backup",
+                file.display()
+            ));
+        }
+        (settings.files, settings.left_over) = (Some(BTreeMap::new()), left_over);
+        let directory = Self {
+            path,
+            settings,
+            unlisted,
+        };
+        directory.write_lists().map_err(unwritable)?;
+        Ok(directory)
+    }
+
+    fn write_lists(&self) -> io::Result<()> {
+        let is_written = |bucket: &String| self.settings.files.iter().any(|files| files.contains_key(bucket));
+        let lacking = Vec::from_iter(self.settings.names().filter(|bucket| !is_written(bucket)));
+        let mark = self.path.join(INCOMPLETE);
+        if !lacking.is_empty() {
+            let mut list = Output::create(&mark)?;
+            list.write(format!("{}\n", lacking.join(", ")).as_bytes())?;
+            list.finish()?;
+        }
+        self.settings.write(self.path)?;
+        if lacking.is_empty() && mark.exists() {
+            std::fs::remove_file(mark)?;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may
+/// not be in it.
+fn copy(
+    bucket: &str,
+    r: &str,
+    session: &mut Session,
+    scribes: &mut Scribes,
+    mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let is_consistent = session.read::<BucketView>(&path(bucket))?.mode == BucketMode::Consistent;
+    let (mut last_key, mut pieces) = (String::new(), Pieces::default());
+    each_page(
+        bucket,
+        if is_consistent { "quorum" } else { r },
+        session,
+        |mut items| {
+            if is_consistent {
+                // Only the last key of a page can continue, and it does so at the start of the next page.
+                for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
+                    if let Some(piece) = STANDARD
+                        .decode(&item.record)
+                        .ok()
+                        .and_then(|stored| Piece::decode(&stored.into()))
+                    {
+                        pieces.note(&item.key, piece.is_last);
+                    }
+                }
+            } else {
+                // A hash's head is repeated on each page that has fields of it.
+                items.retain(|item| {
+                    std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
+                });
+            }
+            scribes.ask(Part { items, is_consistent })?.map_or(Ok(()), &mut write)?;
+            // The pieces of a key must keep their order.
+            if is_consistent {
+                scribes.take_all(&mut write)?;
+            }
+            Ok(())
+        },
+    )
+    .map_err(|why| in_own_words(why, is_consistent))?;
+    for key in pieces.unfinished() {
+        note(&format!(
+            "torc: {bucket}/{key} went away while its pieces were read: an import will leave it out"
+        ));
+    }
+    scribes.take_all(write)
+}
+
+/// Rewords a quorum failure, because the node's advice names options of other commands.
+fn in_own_words(mut why: Failure, is_consistent: bool) -> Failure {
+    if let (Some(needed), Some(answered)) = (why.error["needed"].as_u64(), why.error["answered"].as_u64()) {
+        let or_less = if is_consistent || answered == 0 {
+            String::new()
+        } else {
+            format!(", or try --r {answered}, which may miss writes")
+        };
+        why.error["message"] =
+            format!("{needed} of its replicas must answer, and {answered} did; start the nodes that are down{or_less}")
+                .into();
+    }
+    why
+}
+
+/// One failure that names each bucket with its reason. It has the code of the first.
+fn incomplete(missing: &[(String, Failure)], args: &ExportArgs) -> Failure {
+    let told = missing
+        .iter()
+        .map(|(bucket, why)| format!("bucket '{bucket}' is not exported: {}", shown(&why.error["message"])));
+    let rest = args
+        .all
+        .as_ref()
+        .map(|_| "older files of these stay, and all other buckets are exported".to_owned());
+    let message = Vec::from_iter(told.chain(rest)).join("; ");
+    let mut failure = Failure::local(&shown(&missing[0].1.error["error"]), message);
+    failure.error["buckets"] = missing.iter().map(|(bucket, _)| bucket.as_str()).collect();
+    failure
+}
+
+fn each_page(
+    bucket: &str,
+    r: &str,
+    session: &mut Session,
+    mut take: impl FnMut(Vec<Item>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
+    loop {
+        // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
+        // need more replicas.
+        let query = percent::query(&[
+            ("start", start),
+            ("limit", Some(PAGE_ITEMS.to_string())),
+            ("r", Some(r.to_owned())),
+            ("strict", (r == "quorum").then(|| "true".to_owned())),
+        ]);
+        let page = session.patiently(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
+        take(page.items)?;
+        start = page.next;
+        if start.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
+    let answer = session.call(Intent::Read, Method::GET, target, &[], Bytes::new(), &[200])?;
+    serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
+}
+
+/// The file of a bucket in a directory that holds all.
+pub fn file_of(dir: &Path, bucket: &str) -> PathBuf {
+    dir.join(format!("{bucket}.jsonl"))
+}
+
+fn lines(part: &Part) -> Result<Lines, Failure> {
+    let mut lines = Vec::with_capacity(part.items.len());
+    for Item { key, sort, record } in &part.items {
+        let content = STANDARD
+            .decode(record)
+            .ok()
+            .and_then(|stored| Content::decode(&stored.into(), part.is_consistent));
+        let content =
+            content.ok_or_else(|| bad_answer(&format!("the record of {key} is damaged, or of a later version")))?;
+        if let Content::Piece(piece) = &content
+            && piece.is_last
+            && piece.has_changed
+        {
+            note(&format!(
+                "torc: the {} {key} was written while its pieces were read: the export may hold a state that it never \
+                 had",
+                piece.type_name()
+            ));
+        }
+        let line = serde_json::to_vec(&Line::new(key, sort, record, &content)).expect("texts are legal JSON");
+        lines.push((line, proof::digest(key, sort, record)));
+    }
+    Ok(lines)
+}
+
+fn bad_answer(why: &str) -> Failure {
+    Failure::local("bad_answer", why)
+}
+
+pub fn unwritable(error: io::Error) -> Failure {
+    Failure::local("unwritable", format!("cannot write the export: {error}"))
+}

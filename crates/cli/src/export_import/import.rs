@@ -1,0 +1,402 @@
+//! `torc import`: merges what an export wrote into a bucket. Run again, it changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{ArgGroup, Args};
+use http::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use torc_core::base::limits::BATCH_BYTES_MAX;
+use torc_core::cluster::ring::placement_hash;
+use torc_frontends::http::api::BucketMode;
+use torc_frontends::http::percent_decode;
+use torc_host::config::home;
+use torc_txn::slots::slot_of;
+
+use super::lines::Entry;
+use super::pieces::Pieces;
+use super::sources::{self, Doubts, Source};
+use super::tables;
+use super::tables::source::Source as TableSource;
+use crate::client::percent;
+use crate::failure::{Failure, Intent};
+use crate::flags::values;
+use crate::input::slot_order::SlotOrder;
+use crate::session::workers::Pool;
+use crate::session::{Session, buckets, dynamodb};
+use crate::terminal::progress::Progress;
+use crate::terminal::{note, print_line};
+
+/// A batch is full at so many records or bytes. It is small, because a client's request may have to wait for it.
+const LINES_MAX: usize = 100;
+const BYTES_MAX: usize = 128 << 10;
+/// To keep the lines of a key together, a batch grows up to these.
+const OVERFULL_LINES_MAX: usize = 500;
+const OVERFULL_BYTES_MAX: usize = 2 << 20;
+/// Enough batches to keep an idle cluster busy. Beside clients the node runs only a few of them at a time.
+const CONNECTIONS: usize = 16;
+
+/// `torc import`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
+pub struct ImportArgs {
+    /// The bucket, of the same kind as the one that was exported; or ddb.NAME for a DynamoDB table
+    pub bucket: Option<String>,
+    /// The file to read, or the folder of DynamoDB's export to S3 [default: standard input]
+    #[arg(value_parser = home::parser())]
+    pub file: Option<PathBuf>,
+    /// A table's schema: what `aws dynamodb describe-table` prints, or the schema file of `torc export` [default:
+    /// NAME.table.json beside the file]
+    #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
+    pub table: Option<PathBuf>,
+    /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
+    #[arg(long, value_name = "DIR", value_parser = home::parser())]
+    pub all: Option<PathBuf>,
+    /// Import what is there although it is not a complete export: lines that you chose or gave other keys, or what is
+    /// left of a backup
+    #[arg(long)]
+    pub partial: bool,
+    /// Answers to wait for: a number or a name such as quorum
+    #[arg(long, value_parser = values::quorum)]
+    pub w: Option<String>,
+}
+
+/// Where the lines of a file go.
+#[derive(Clone)]
+struct Target {
+    bucket: String,
+    /// The file and its bucket, for errors.
+    origin: String,
+    w: Option<String>,
+    /// The node is of release 0.3.0, and takes one line at a time.
+    is_old: Arc<AtomicBool>,
+}
+
+/// What was merged.
+#[derive(Default)]
+pub struct Merged {
+    pub records: u64,
+    /// Records that a consistent bucket or a table did not use.
+    pub skipped: u64,
+}
+
+/// The body of `POST /v1/records/{bucket}`.
+#[derive(Serialize)]
+struct Items<'a> {
+    items: Vec<Item<'a>>,
+}
+
+#[derive(Serialize)]
+struct Item<'a> {
+    key: &'a str,
+    sort: &'a str,
+    record: String,
+}
+
+/// Its answer.
+#[derive(Deserialize)]
+struct Answered {
+    skipped: u64,
+    failed: BTreeSet<usize>,
+}
+
+/// An import under way.
+struct Import {
+    pool: Pool<(Target, Vec<Entry>), Merged>,
+    progress: Progress,
+    doubts: Doubts,
+    /// The next job for a connection, and its bytes.
+    batch: Vec<Entry>,
+    batch_bytes: usize,
+    skipped: u64,
+    /// Large keys that lack their last piece.
+    unfinished: Vec<String>,
+}
+
+/// Sends lines over several connections; the first that is not merged ends it and is named.
+pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
+    let (mut doubts, bucket) = (Doubts::new(args.partial), args.bucket.as_deref().unwrap_or_default());
+    let (file, schema) = (args.file.as_deref(), args.table.as_deref());
+    let (sources, of_tables) = match &args.all {
+        Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
+        None if schema.is_some() || dynamodb::named_by(bucket).is_some() => {
+            let source = TableSource::of_arguments(bucket, file, schema, &mut doubts, session);
+            (Vec::new(), vec![source.map_err(sources::before_anything)?])
+        }
+        None => (vec![sources::of_file(bucket, file, &mut doubts, session)?], Vec::new()),
+    };
+    doubts.tell();
+    for source in &of_tables {
+        tables::import::create(source, session)?;
+    }
+    let items = of_tables.iter().map(|source| Some(source.records));
+    let mut import = Import {
+        pool: Pool::with_hands(CONNECTIONS, session, merge_all)?,
+        progress: Progress::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
+        doubts,
+        batch: Vec::new(),
+        batch_bytes: 0,
+        skipped: 0,
+        unfinished: Vec::new(),
+    };
+    for source in &sources {
+        let target = Target {
+            bucket: percent::encode(source.bucket.as_bytes()),
+            origin: source.origin.clone(),
+            w: args.w.clone(),
+            is_old: Arc::default(),
+        };
+        import.send(source, &target, session)?;
+    }
+    import.wait()?;
+    tables::import::send(&of_tables, session, |merged| import.count(merged))?;
+    import.doubts.tell();
+    let records = import.progress.finish(session.json);
+    if sources.is_empty() && !session.json {
+        if import.skipped > 0 {
+            note(&format!(
+                "items skipped: {}; the table, or an earlier line, had their keys",
+                import.skipped
+            ));
+        }
+        return Ok(());
+    }
+    report(records, import.skipped, &import.unfinished, session.json)
+}
+
+impl Import {
+    fn send(&mut self, source: &Source, target: &Target, session: &mut Session) -> Result<(), Failure> {
+        let mut reader = source.reader(&self.doubts);
+        // If the bucket can't be read, the first line says what is wrong.
+        let view = buckets::read(&source.bucket, session).ok();
+        let is_available = view.as_ref().is_some_and(|view| view.mode == BucketMode::Available);
+        let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
+        // A large key that existed at its first piece gets no others.
+        let (mut pieces, mut existing) = (Pieces::default(), None);
+        while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
+            pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
+            // The pieces of a large key must arrive in order, so this thread sends them all.
+            if let Some(piece) = &entry.piece {
+                let is_wanted = piece.number == 0 || existing.as_ref() != Some(&entry.key);
+                let merged = if is_wanted {
+                    merge(session, target, &entry)?
+                } else {
+                    Merged::of_one(false)
+                };
+                if piece.number == 0 {
+                    existing = (merged.skipped > 0).then_some(entry.key);
+                }
+                self.count(Some(merged));
+                continue;
+            }
+            let slot = if is_available {
+                ring_position_of(&entry, &source.bucket)
+            } else {
+                slot_in(&entry)
+            };
+            order.push(slot, entry.key.len() + entry.record.len(), entry);
+            std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
+        }
+        if source.records.is_none() {
+            source
+                .judge(reader, &mut self.doubts)
+                .map_err(|flaw| self.broken_off(flaw))?;
+        }
+        std::iter::from_fn(|| order.pop()).try_for_each(|entry| self.add(entry, target))?;
+        self.flush(target)?;
+        let unfinished = pieces.unfinished().map(|key| format!("{}/{key}", source.bucket));
+        self.unfinished.extend(unfinished);
+        Ok(())
+    }
+
+    fn add(&mut self, entry: Entry, target: &Target) -> Result<(), Failure> {
+        if ends_before(&self.batch, self.batch_bytes, &entry) {
+            self.flush(target)?;
+        }
+        self.batch_bytes += entry.record.len();
+        self.batch.push(entry);
+        Ok(())
+    }
+
+    fn flush(&mut self, target: &Target) -> Result<(), Failure> {
+        self.batch_bytes = 0;
+        let merged = self.pool.ask((target.clone(), std::mem::take(&mut self.batch)))?;
+        self.count(merged);
+        Ok(())
+    }
+
+    fn count(&mut self, merged: Option<Merged>) {
+        let Merged { records, skipped } = merged.unwrap_or_default();
+        self.progress.add(records, records + skipped);
+        self.skipped += skipped;
+    }
+
+    fn wait(&mut self) -> Result<(), Failure> {
+        while let merged @ Some(_) = self.pool.take()? {
+            self.count(merged);
+        }
+        Ok(())
+    }
+
+    /// A flaw in piped input is found only after earlier lines have been merged.
+    fn broken_off(&mut self, flaw: Failure) -> Failure {
+        if let Err(failure) = self.wait() {
+            return failure;
+        }
+        match self.progress.records() {
+            0 => flaw.reworded(|why| format!("nothing was imported: {why}")),
+            records => flaw.reworded(|why| format!("{records} records were merged, and then: {why}")),
+        }
+    }
+}
+
+/// Batches run side by side, and sorting has put the lines of a key together. The first must win, so a full batch takes
+/// the lines that follow in its last key's slot.
+fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
+    let is_full = batch.len() >= LINES_MAX || bytes >= BYTES_MAX;
+    let is_overfull = batch.len() >= OVERFULL_LINES_MAX || bytes >= OVERFULL_BYTES_MAX;
+    is_overfull || (is_full && batch.last().map(slot_in) != Some(slot_in(next)))
+}
+
+fn slot_in(entry: &Entry) -> u16 {
+    percent_decode(&entry.key).map_or(0, |key| slot_of(&key))
+}
+
+/// Records of one partition share their reads and writes. An export is in that order only for a bucket of its own name.
+fn ring_position_of(entry: &Entry, bucket: &str) -> u16 {
+    percent_decode(&entry.key).map_or(0, |key| (placement_hash(bucket, &key) >> 48) as u16)
+}
+
+impl Merged {
+    fn of_one(is_used: bool) -> Self {
+        Self {
+            records: is_used.into(),
+            skipped: (!is_used).into(),
+        }
+    }
+}
+
+/// What one request for all lines leaves is sent line by line, which retries and names the line that fails.
+fn merge_all(session: &mut Session, (target, entries): (Target, Vec<Entry>)) -> Result<Merged, Failure> {
+    let answered = merge_together(session, &target, &entries);
+    let mut skipped = answered.as_ref().map_or(0, |answered| answered.skipped);
+    for (index, entry) in entries.iter().enumerate() {
+        if answered
+            .as_ref()
+            .is_none_or(|answered| answered.failed.contains(&index))
+        {
+            skipped += merge(session, &target, entry)?.skipped;
+        }
+    }
+    let records = (entries.len() as u64).saturating_sub(skipped);
+    Ok(Merged { records, skipped })
+}
+
+/// `None` if it is not known what became of the lines.
+fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> Option<Answered> {
+    // Of two lines with one key the first must win, even if it fails at its first try.
+    let names = BTreeSet::from_iter(entries.iter().map(|entry| (&entry.key, &entry.sort)));
+    let bytes: usize = entries.iter().map(|entry| entry.record.len()).sum();
+    if entries.is_empty()
+        || target.is_old.load(Ordering::Relaxed)
+        || names.len() < entries.len()
+        || bytes > BATCH_BYTES_MAX / 2
+    {
+        return None;
+    }
+    let items = entries.iter().map(|entry| Item {
+        key: &entry.key,
+        sort: &entry.sort,
+        record: STANDARD.encode(&entry.record),
+    });
+    let body = serde_json::to_vec(&Items { items: items.collect() }).ok()?;
+    let query = percent::query(&[("w", target.w.clone())]);
+    let path = format!("/v1/records/{}{query}", target.bucket);
+    let answer = session
+        .call(Intent::Write, Method::POST, &path, &[], body.into(), &[200, 405])
+        .ok()?;
+    target.is_old.fetch_or(answer.status == 405, Ordering::Relaxed);
+    serde_json::from_slice(&answer.body).ok()
+}
+
+/// A failure names the line. Some after it may be merged, and some before it not.
+fn merge(session: &mut Session, Target { bucket, origin, w, .. }: &Target, entry: &Entry) -> Result<Merged, Failure> {
+    let Entry {
+        number,
+        key,
+        sort,
+        record,
+        ..
+    } = entry;
+    let w = percent::query(&[("w", w.clone())]).replace('?', "&");
+    let path = format!("/v1/records/{bucket}/{key}?sort={sort}{w}");
+    match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
+        Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
+        Err(failure) => Err(failure.reworded(|why| {
+            format!(
+                "line {number} of {origin}: {why}; when that is fixed, import all again: what is merged already \
+                stays as it is"
+            )
+        })),
+    }
+}
+
+fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> Result<(), Failure> {
+    match (as_json, skipped) {
+        (true, 0) => print_line(&json!({ "records": records }).to_string()),
+        (true, _) => print_line(&json!({ "records": records, "skipped": skipped }).to_string()),
+        (false, 0) => note("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately"),
+        (false, _) => note(&format!(
+            "records skipped: {skipped}; they have expired, or their keys exist and stay, even if older"
+        )),
+    }
+    if unfinished.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "all is imported except {}, whose last piece is missing: the file is cut short, or the key went away during \
+         the export",
+        unfinished.join(", ")
+    );
+    Err(Failure::local("bad_line", text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(key: &str) -> Entry {
+        Entry {
+            number: 1,
+            key: key.into(),
+            sort: String::new(),
+            record: bytes::Bytes::new(),
+            piece: None,
+        }
+    }
+
+    #[test]
+    fn a_full_batch_keeps_the_lines_of_its_last_key_together_and_still_has_a_bound() {
+        for (lines, bytes, next, is_ended) in [
+            (LINES_MAX - 1, BYTES_MAX - 1, "b", false),
+            (LINES_MAX, 0, "b", true),
+            (1, BYTES_MAX, "b", true),
+            (LINES_MAX, BYTES_MAX, "a", false),
+            (LINES_MAX, BYTES_MAX, "%61", false),
+            (OVERFULL_LINES_MAX, 0, "a", true),
+            (1, OVERFULL_BYTES_MAX, "a", true),
+        ] {
+            let batch = Vec::from_iter((0..lines).map(|_| line("a")));
+            assert_eq!(
+                ends_before(&batch, bytes, &line(next)),
+                is_ended,
+                "{lines}, {bytes}, {next}"
+            );
+        }
+    }
+}

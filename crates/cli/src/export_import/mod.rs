@@ -1,0 +1,11 @@
+//! `torc export` and `torc import`, and the file formats that they share.
+
+pub mod export;
+pub mod import;
+mod lines;
+mod output;
+mod pieces;
+mod proof;
+mod settings;
+mod sources;
+mod tables;

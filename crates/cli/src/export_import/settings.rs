@@ -1,0 +1,139 @@
+//! A backup's manifest: each bucket's settings, the buckets of the Redis databases, and the list of the backup's files.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use http::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use torc_core::model::bucket::Bucket;
+use torc_frontends::http::api::Databases;
+
+use super::output::Output;
+use super::proof::Sum;
+use crate::client::paths::path;
+use crate::failure::{Failure, Intent};
+use crate::input::gzip;
+use crate::input::text::Text;
+use crate::session::Session;
+use crate::terminal::shown;
+
+/// Its name in a backup.
+pub const FILE: &str = "settings.json";
+/// Far more than the settings of as many buckets as a cluster may have.
+const BYTES_MAX: u64 = 16 << 20;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Settings {
+    /// As `/v1/buckets` shows them. They are kept whole, because any release may have written them.
+    buckets: Vec<Value>,
+    /// Names of buckets, by number; empty if the key lacks `monitor`.
+    databases: Databases,
+    /// The names of DynamoDB's tables, by the stems of their files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tables: BTreeMap<String, String>,
+    /// The cluster may have tables that the key can see. Only the leader of their bucket knows for sure.
+    #[serde(skip)]
+    pub may_have_tables: bool,
+    /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
+    pub files: Option<BTreeMap<String, Sum>>,
+    /// Buckets that the cluster did not have, whose files were in the directory before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_over: Vec<String>,
+}
+
+impl Settings {
+    /// Those that the cluster has now.
+    pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
+        let listed = session.json_of("/v1/buckets")?;
+        let may_have_tables = !listed["tables"].is_null() || !listed["tables_error"].is_null();
+        let databases = session
+            .cluster_if_granted()?
+            .map(|cluster| cluster.databases)
+            .unwrap_or_default();
+        serde_json::from_value(json!({ "buckets": listed["buckets"], "databases": databases }))
+            .map(|settings| Self {
+                may_have_tables,
+                ..settings
+            })
+            .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
+    }
+
+    /// Those of a backup. A directory that somebody has put together by hand may have none.
+    pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
+        let file = gzip::found(dir.join(FILE));
+        let text = File::open(&file).map(|file| Text::new(gzip::unpacked(file), None).take(BYTES_MAX));
+        let parsed = text.and_then(|text| Ok(serde_json::from_reader(text)?));
+        match parsed {
+            Ok(settings) => Ok(Some(settings)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => {
+                let file = file.display();
+                let text = format!(
+                    "cannot read {file}: {error}; to import without it, move it away, create the buckets yourself, and \
+                     give --partial"
+                );
+                Err(Failure::local("unreadable", text))
+            }
+        }
+    }
+
+    /// Writes them into a backup.
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
+        let mut output = Output::create(&dir.join(FILE))?;
+        output.write(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;
+        output.finish()
+    }
+
+    pub fn has_databases(&self) -> bool {
+        !self.databases.is_empty()
+    }
+
+    /// The names of the buckets, and the stems of the tables' files.
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        self.buckets
+            .iter()
+            .map(|bucket| shown(&bucket["name"]))
+            .chain(self.tables.keys().cloned())
+    }
+
+    fn bucket(&self, name: &str) -> Option<&Value> {
+        self.buckets.iter().find(|bucket| bucket["name"] == name)
+    }
+
+    /// `siblings`, `lww` or `consistent`: records fit only into a bucket of their kind. `None` if there is no such
+    /// bucket.
+    pub fn kind_of(&self, name: &str) -> Option<String> {
+        let bucket = self.bucket(name)?;
+        let field = if bucket["mode"] == "consistent" {
+            "mode"
+        } else {
+            "conflict"
+        };
+        Some(shown(&bucket[field]))
+    }
+
+    /// Creates a bucket as it is described here.
+    pub fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
+        let (bucket, headers) = (self.bucket(name).unwrap_or(&Value::Null), [("if-none-match", "*")]);
+        let made = session.send(Intent::Change, Method::PUT, &path(name), &headers, bucket);
+        made.map(drop).map_err(|mut failure| {
+            let why = shown(&failure.error["message"]);
+            let text = format!(
+                "no record was imported, because bucket '{name}' can't be created as it was: {why}; \
+                create it yourself, and import again"
+            );
+            failure.error["message"] = text.into();
+            failure
+        })
+    }
+
+    /// The Redis databases that have another bucket here than in `other`, each with the bucket that it has here.
+    pub fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
+        // An operator will paste the name into a shell.
+        let all = self.databases.iter().filter(|(_, bucket)| Bucket::is_name(bucket));
+        all.filter(|(number, bucket)| other.has_databases() && other.databases.get(number) != Some(bucket))
+    }
+}

@@ -1,0 +1,326 @@
+//! An import's sources. Each file, and a directory as a whole, is checked before anything is imported.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::path::{Path, PathBuf};
+
+use torc_core::model::bucket::{Bucket, POOL};
+use torc_host::escaping::shell_word;
+
+use super::export::{INCOMPLETE, file_of};
+use super::lines::{Reader, not_whole};
+use super::proof::Sum;
+use super::settings::{self, Settings};
+use super::tables;
+use super::tables::source::Source as TableSource;
+use crate::failure::Failure;
+use crate::input::{gzip, open, unreadable};
+use crate::session::{Session, dynamodb};
+use crate::terminal::note;
+
+/// Those of buckets, and those of tables.
+pub type Sources = (Vec<Source>, Vec<TableSource>);
+
+/// What to read into a bucket.
+pub struct Source {
+    /// The bucket that takes it.
+    pub bucket: String,
+    /// What errors call it.
+    pub origin: String,
+    /// How many records it has; `None` for a pipe, which is checked only as it is imported.
+    pub records: Option<u64>,
+    bucket_kind: String,
+    file: File,
+    /// What the settings of its directory say that it holds.
+    listed: Option<Sum>,
+    /// Settings beside it show that its bucket was empty, or that the release which wrote it had no proofs.
+    may_be_empty: bool,
+}
+
+/// Problems with a backup that are tolerated, with a warning.
+pub struct Doubts {
+    allows_part: bool,
+    gaps: Vec<String>,
+    unproven: Vec<String>,
+}
+
+impl Doubts {
+    pub fn new(allows_part: bool) -> Self {
+        Self {
+            allows_part,
+            gaps: Vec::new(),
+            unproven: Vec::new(),
+        }
+    }
+
+    pub fn found_gap(&mut self, why: String) -> Result<(), Failure> {
+        if !self.allows_part {
+            return Err(not_whole("incomplete", &why));
+        }
+        self.gaps.push(why);
+        Ok(())
+    }
+
+    /// Prints those that were not printed yet.
+    pub fn tell(&mut self) {
+        for gap in self.gaps.drain(..) {
+            note(&format!("note: only a part is imported: {gap}"));
+        }
+        if !self.unproven.is_empty() {
+            note(&format!(
+                "note: the export for {} is of an older release, and can't prove that it is whole; compare the count \
+                 of records. Exports of 0.1.0 also lack the expiry of hashes, which torc-migrate keeps",
+                std::mem::take(&mut self.unproven).join(", ")
+            ));
+        }
+    }
+}
+
+impl Source {
+    fn open(bucket: &str, bucket_kind: String, path: Option<&Path>) -> Result<Self, Failure> {
+        let (name, file) = open(path)?;
+        Ok(Self {
+            bucket: bucket.to_owned(),
+            origin: format!("{name}, for bucket '{bucket}'"),
+            records: None,
+            bucket_kind,
+            file,
+            listed: None,
+            may_be_empty: false,
+        })
+    }
+
+    /// Reads on from the file's current position.
+    pub fn reader(&self, doubts: &Doubts) -> Reader<Box<dyn Read + '_>> {
+        Reader::new(
+            gzip::unpacked(&self.file),
+            &self.origin,
+            &self.bucket_kind,
+            doubts.allows_part,
+        )
+    }
+
+    /// Validates what a reader has read to its end.
+    pub fn judge(&self, reader: Reader<impl Read>, doubts: &mut Doubts) -> Result<(), Failure> {
+        let (verifier, origin) = (reader.verifier, &self.origin);
+        let records = verifier.sum.records;
+        match (reader.gap, self.listed) {
+            (Some(gap), _) => doubts.found_gap(gap),
+            (None, Some(listed)) if listed == verifier.sum => Ok(()),
+            (None, Some(listed)) if listed.records != records => doubts.found_gap(format!(
+                "{origin}: it has {records} records, and the export wrote {}",
+                listed.records
+            )),
+            (None, Some(_)) => doubts.found_gap(format!("{origin}: it was changed, or is of another export")),
+            (None, None) if records == 0 && !verifier.has_proof && !self.may_be_empty => doubts.found_gap(format!(
+                "{origin}: it is empty, so the export has failed or is lost (or an older release wrote it of an empty \
+                 bucket)"
+            )),
+            (None, None) => {
+                let is_older = verifier.has_older_lines || !verifier.has_proof;
+                doubts.unproven.extend(is_older.then(|| format!("'{}'", self.bucket)));
+                Ok(())
+            }
+        }
+    }
+
+    /// Reads a file once, if it can be read again. Returns whether it has a proof.
+    fn check(&mut self, doubts: &mut Doubts) -> Result<bool, Failure> {
+        if !self.file.metadata().is_ok_and(|about| about.is_file()) {
+            return Ok(false);
+        }
+        let failed = |error| unreadable(&self.origin, &error);
+        let start = (&self.file).stream_position().map_err(failed)?;
+        let mut reader = self.reader(doubts);
+        while reader.next()?.is_some() {}
+        let (records, has_proof) = (reader.verifier.sum.records, reader.verifier.has_proof);
+        self.judge(reader, doubts)?;
+        (&self.file).seek(io::SeekFrom::Start(start)).map_err(failed)?;
+        self.records = Some(records);
+        Ok(has_proof)
+    }
+}
+
+/// The export of one bucket.
+pub fn of_file(
+    bucket: &str,
+    path: Option<&Path>,
+    doubts: &mut Doubts,
+    session: &mut Session,
+) -> Result<Source, Failure> {
+    let of_unused = || Bucket::database_in(bucket).map(|_| "consistent".to_owned());
+    let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket).or_else(of_unused) else {
+        let advice = if Path::new(bucket).is_dir() {
+            format!(
+                "for the directory of that name run `torc import --all {0}`, or if it is DynamoDB's export to S3, \
+                 `torc import ddb.NAME {0}`",
+                shell_word(bucket)
+            )
+        } else {
+            "`torc bucket create` makes it".into()
+        };
+        let text = format!("there is no bucket '{bucket}'; {advice}");
+        return Err(Failure::local("no_such_bucket", text));
+    };
+    let mut source = Source::open(bucket, kind, path)?;
+    // In a directory of all buckets, an empty bucket has an empty file.
+    let beside = |path: &Path| {
+        Some((
+            Settings::read(path.parent()?).ok()??,
+            path.file_stem()?.to_str()?.to_owned(),
+        ))
+    };
+    let is_empty = source.file.metadata().is_ok_and(|about| about.len() == 0);
+    if let Some((settings, name)) = path.filter(|_| is_empty).and_then(beside) {
+        source.listed = settings.files.as_ref().and_then(|files| files.get(&name).copied());
+        source.may_be_empty = settings.files.is_none() && settings.kind_of(&name).is_some();
+    }
+    source.check(doubts).map_err(before_anything)?;
+    Ok(source)
+}
+
+/// The files of a directory. Once they are found good, the buckets that are missing are created.
+pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Sources, Failure> {
+    let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
+    let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
+    let Some(then) = then else { return Ok(sources) };
+    for Source { bucket, .. } in sources.0.iter().filter(|source| now.kind_of(&source.bucket).is_none()) {
+        then.create(bucket, session)?;
+        note(&format!("bucket '{bucket}' is created"));
+    }
+    // Open connections would follow at once. So that is the operator's to decide.
+    for (number, bucket) in then.databases_unlike(&now) {
+        note(&format!(
+            "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} \
+             {bucket}"
+        ));
+    }
+    Ok(sources)
+}
+
+fn checked(
+    dir: &Path,
+    then: Option<&Settings>,
+    now: &Settings,
+    doubts: &mut Doubts,
+    session: &mut Session,
+) -> Result<Sources, Failure> {
+    let mark = gzip::found(dir.join(INCOMPLETE));
+    if mark.exists() {
+        let lacking = tables::whole_text(&mark)?;
+        let lacking = lacking.trim();
+        doubts.found_gap(format!(
+            "the export did not end well: the files of {lacking} are missing or older"
+        ))?;
+    }
+    let mut buckets = buckets_in(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
+    if let Some(then) = then {
+        for bucket in buckets.extract_if(.., |bucket| then.left_over.contains(bucket)) {
+            let file = file_of(dir, &bucket);
+            note(&format!(
+                "note: {} is left out: it was there before the export, and is no part of it",
+                file.display()
+            ));
+        }
+        find_missing(dir, then, &buckets, doubts)?;
+    }
+    if buckets.is_empty() {
+        let text = format!(
+            "{} holds no file of a bucket; `torc export --all` writes them, and `torc import ddb.NAME DIR` reads \
+             DynamoDB's export to S3",
+            dir.display()
+        );
+        return Err(Failure::local("unreadable", text));
+    }
+    let mut tables = Vec::new();
+    for stem in Vec::from_iter(buckets.extract_if(.., |bucket| dynamodb::named_by(bucket).is_some())) {
+        let listed = then.and_then(|then| then.files.as_ref()?.get(&stem).copied());
+        tables.push(TableSource::of_backup(
+            &stem,
+            gzip::found(file_of(dir, &stem)),
+            listed,
+            doubts,
+            session,
+        )?);
+    }
+    let (mut sources, mut has_proof) = (Vec::new(), !tables.is_empty());
+    for (bucket, kind) in buckets.iter().zip(kinds(&buckets, dir, then, now)?) {
+        let mut source = Source::open(bucket, kind, Some(&gzip::found(file_of(dir, bucket))))?;
+        source.listed = then.and_then(|then| then.files.as_ref()?.get(bucket).copied());
+        source.may_be_empty = then.is_none_or(|then| then.files.is_none());
+        has_proof |= source.check(doubts)?;
+        sources.push(source);
+    }
+    let is_empty = sources.iter().all(|source| source.records == Some(0));
+    if then.is_none() && (has_proof || is_empty) || has_proof && then.is_some_and(|then| then.files.is_none()) {
+        let file = dir.join(settings::FILE);
+        doubts.found_gap(format!(
+            "{} is missing or older, so nothing shows that all files are there",
+            file.display()
+        ))?;
+    }
+    Ok((sources, tables))
+}
+
+fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Doubts) -> Result<(), Failure> {
+    for bucket in then.names() {
+        let file = file_of(dir, &bucket).display().to_string();
+        match (&then.files, buckets.contains(&bucket)) {
+            _ if bucket == POOL => doubts.found_gap("the export could not list DynamoDB's tables".into())?,
+            // Those releases told their users to move a file away to leave its bucket out.
+            (None, false) => doubts.gaps.push(format!("{file} is missing")),
+            (Some(_), false) => doubts.found_gap(format!("{file} is missing"))?,
+            (Some(files), true) if !files.contains_key(&bucket) => {
+                doubts.found_gap(format!("the export did not end well: {file} is older"))?;
+            }
+            (_, true) => {}
+        }
+    }
+    Ok(())
+}
+
+/// The buckets that have a file in a directory, plain or in gzip.
+pub fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
+    let bucket_of = |path: PathBuf| {
+        let path = gzip::without_ending(&path);
+        let bucket = path.file_stem()?.to_string_lossy().into_owned();
+        // macOS adds `._NAME` on disks of other systems.
+        (path == file_of(dir, &bucket) && !bucket.starts_with('.')).then_some(bucket)
+    };
+    let entries = std::fs::read_dir(dir)?.flatten();
+    let mut buckets = Vec::from_iter(entries.filter_map(|entry| bucket_of(entry.path())));
+    buckets.sort();
+    buckets.dedup();
+    Ok(buckets)
+}
+
+/// The kind of each bucket, if every file has a bucket of its kind, or the settings for one.
+fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings) -> Result<Vec<String>, Failure> {
+    let (mut kinds, mut unknown, mut unlike) = (Vec::new(), Vec::new(), Vec::new());
+    for bucket in buckets {
+        match (then.and_then(|then| then.kind_of(bucket)), now.kind_of(bucket)) {
+            (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
+            (Some(was), Some(is)) if was != is => {
+                unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
+            }
+            (Some(kind), _) | (None, Some(kind)) => kinds.push(kind),
+        }
+    }
+    if !unknown.is_empty() {
+        let text = format!(
+            "there is {}; create each bucket, or move its file away",
+            unknown.join(", and ")
+        );
+        return Err(Failure::local("no_such_bucket", text));
+    }
+    if !unlike.is_empty() {
+        let unlike = unlike.join(", and ");
+        let text = format!("{unlike}; drop each such bucket, or move its file away and give --partial");
+        return Err(Failure::local("bad_request", text));
+    }
+    Ok(kinds)
+}
+
+pub fn before_anything(failure: Failure) -> Failure {
+    failure.reworded(|why| format!("nothing was imported: {why}"))
+}

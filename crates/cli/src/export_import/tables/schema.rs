@@ -1,0 +1,244 @@
+//! A table's schema file, and the requests that make such a table. The file is DescribeTable's answer, joined by those
+//! about tags, TTL and the other settings, and by `Export`, the count and check of the items.
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::items::whole_text;
+use crate::export_import::proof::Sum;
+use crate::failure::{Failure, Intent};
+use crate::session::Session;
+use crate::session::dynamodb::{call, exception, list, text};
+
+/// The warm throughput that a table on demand has anyway, for reads and for writes.
+const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
+pub const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
+pub const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
+
+/// Its member `Table` is an object.
+pub struct Schema(Value);
+
+/// The schema file of a file of items: `orders.table.json` for `orders.jsonl` and `orders.jsonl.gz`.
+pub fn beside(items: &Path) -> PathBuf {
+    let mut stem = items.to_owned();
+    for extension in ["gz", "jsonl"] {
+        if stem.extension().is_some_and(|own| own == extension) {
+            stem.set_extension("");
+        }
+    }
+    stem.as_mut_os_string().push(".table.json");
+    stem
+}
+
+impl Schema {
+    /// As the cluster has it; `None` if there is no such table.
+    pub fn of_table(name: &str, session: &mut Session) -> Result<Option<Self>, Failure> {
+        let named = json!({ "TableName": name });
+        let mut all = match call(session, Intent::Read, "DescribeTable", &named) {
+            Err(failure) if exception(&failure.error) == "ResourceNotFoundException" => return Ok(None),
+            answer => json!({ "Table": answer?["Table"] }),
+        };
+        let resource = json!({ "ResourceArn": all["Table"]["TableArn"] });
+        for (operation, request, member) in [
+            ("DescribeTimeToLive", &named, "TimeToLiveDescription"),
+            ("DescribeContinuousBackups", &named, "ContinuousBackupsDescription"),
+            ("ListTagsOfResource", &resource, "Tags"),
+            ("GetResourcePolicy", &resource, "Policy"),
+        ] {
+            match call(session, Intent::Read, operation, request) {
+                Err(failure) if exception(&failure.error) == "PolicyNotFoundException" => {}
+                answer => all[member] = answer?[member].clone(),
+            }
+        }
+        Ok(Some(Self(all)))
+    }
+
+    /// A schema file, or what `aws dynamodb describe-table` prints, with or without the wrapper.
+    pub fn read(path: &Path) -> Result<Self, Failure> {
+        let bad = |why: &str| {
+            let text = format!(
+                "{}: {why}; `aws dynamodb describe-table --output json` and `torc export` write such files",
+                path.display()
+            );
+            Failure::local("bad_request", text)
+        };
+        let parsed = serde_json::from_str::<Value>(&whole_text(path)?);
+        let mut all = parsed.map_err(|error| bad(&format!("it is not one JSON document ({error})")))?;
+        let table = [&all["Table"], &all["TableDescription"], &all]
+            .into_iter()
+            .find(|table| table["KeySchema"].is_array())
+            .cloned();
+        all["Table"] = table.ok_or_else(|| bad("it describes no table, for it has no `KeySchema`"))?;
+        Option::<Sum>::deserialize(&all["Export"]).map_err(|error| bad(&format!("`Export` is damaged ({error})")))?;
+        Ok(Self(all))
+    }
+
+    pub fn into_file(mut self, items: Sum) -> String {
+        self.0["Export"] = json!(items);
+        format!("{:#}\n", self.0)
+    }
+
+    /// What the export wrote, if this is the schema file of one.
+    pub fn sum(&self) -> Option<Sum> {
+        Sum::deserialize(&self.0["Export"]).ok()
+    }
+
+    pub fn member(&self, name: &str) -> &Value {
+        &self.0["Table"][name]
+    }
+
+    /// The name and type of the partition key, and then of the sort key.
+    pub fn keys(&self) -> Vec<(&str, &str)> {
+        let definitions = list(self.member("AttributeDefinitions"));
+        let names = list(self.member("KeySchema")).iter().map(|key| &key["AttributeName"]);
+        let typed = names.map(|name| {
+            let definition = definitions.iter().find(|known| known["AttributeName"] == *name);
+            (text(name), definition.map_or("", |known| text(&known["AttributeType"])))
+        });
+        typed.collect()
+    }
+
+    pub fn ttl(&self) -> Option<&str> {
+        let ttl = &self.0["TimeToLiveDescription"];
+        let is_on = ["ENABLED", "ENABLING"].contains(&text(&ttl["TimeToLiveStatus"]));
+        ttl["AttributeName"].as_str().filter(|_| is_on)
+    }
+
+    /// DescribeTable's answer does not.
+    pub fn knows_ttl(&self) -> bool {
+        self.0["TimeToLiveDescription"].is_object()
+    }
+
+    /// The indexes of one kind, as a request has them.
+    pub fn indexes(&self, kind: &str) -> Vec<Value> {
+        let lasting = list(self.member(kind))
+            .iter()
+            .filter(|index| index["IndexStatus"] != "DELETING");
+        let new = lasting.map(|index| {
+            let mut new = json!({
+                "IndexName": index["IndexName"],
+                "KeySchema": index["KeySchema"],
+                "Projection": index["Projection"],
+            });
+            if kind == GLOBAL_INDEXES {
+                self.copy_throughputs(index, &mut new);
+            }
+            new
+        });
+        new.collect()
+    }
+
+    pub fn has_index(&self, name: &Value) -> bool {
+        let mut all = [GLOBAL_INDEXES, LOCAL_INDEXES]
+            .into_iter()
+            .flat_map(|kind| list(self.member(kind)));
+        all.any(|index| index["IndexName"] == *name)
+    }
+
+    /// The request of CreateTable.
+    pub fn creation(&self, name: &str) -> Value {
+        let table = &self.0["Table"];
+        let is_own = |tag: &&Value| !text(&tag["Key"]).starts_with("aws:");
+        let tags = Vec::from_iter(list(&self.0["Tags"]).iter().filter(is_own).cloned());
+        let (global, local) = (self.indexes(GLOBAL_INDEXES), self.indexes(LOCAL_INDEXES));
+        let mut request = json!({
+            "TableName": name,
+            "KeySchema": table["KeySchema"],
+            "AttributeDefinitions": self.definitions(&Vec::from_iter(global.iter().chain(&local).chain([table]))),
+            "BillingMode": if self.is_provisioned() { "PROVISIONED" } else { "PAY_PER_REQUEST" },
+        });
+        self.copy_throughputs(table, &mut request);
+        for (member, elements) in [(GLOBAL_INDEXES, global), (LOCAL_INDEXES, local), ("Tags", tags)] {
+            if !elements.is_empty() {
+                request[member] = elements.into();
+            }
+        }
+        for (member, value) in [
+            ("TableClass", &table["TableClass"]),
+            ("TableClass", &table["TableClassSummary"]["TableClass"]),
+            ("DeletionProtectionEnabled", &table["DeletionProtectionEnabled"]),
+            ("StreamSpecification", &table["StreamSpecification"]),
+        ] {
+            if !value.is_null() {
+                request[member] = value.clone();
+            }
+        }
+        request
+    }
+
+    /// Those that these tables or indexes have as keys. A request may define no others.
+    fn definitions(&self, owners: &[&Value]) -> Vec<Value> {
+        let is_used = |definition: &&Value| {
+            let mut keys = owners.iter().flat_map(|owner| list(&owner["KeySchema"]));
+            keys.any(|key| key["AttributeName"] == definition["AttributeName"])
+        };
+        let all = list(self.member("AttributeDefinitions"));
+        all.iter().filter(is_used).cloned().collect()
+    }
+
+    /// The settings that only a lenient node stores: what each is called, its operation and its request.
+    pub fn lenient_settings(&self, name: &str) -> Vec<(&'static str, &'static str, Value)> {
+        let mut all = Vec::new();
+        if let Some(key) = self.member("SSEDescription")["KMSMasterKeyArn"].as_str() {
+            let asked = json!({ "Enabled": true, "SSEType": "KMS", "KMSMasterKeyId": key });
+            all.push((
+                "encryption",
+                "UpdateTable",
+                json!({ "TableName": name, "SSESpecification": asked }),
+            ));
+        }
+        let recovery = &self.0["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+        if recovery["PointInTimeRecoveryStatus"] == "ENABLED" {
+            let days = &recovery["RecoveryPeriodInDays"];
+            let asked = json!({ "PointInTimeRecoveryEnabled": true, "RecoveryPeriodInDays": days });
+            let request = json!({ "TableName": name, "PointInTimeRecoverySpecification": asked });
+            all.push(("point-in-time recovery", "UpdateContinuousBackups", request));
+        }
+        if let Some(policy) = self.0["Policy"].as_str() {
+            let arn = format!("arn:aws:dynamodb:us-east-1:000000000000:table/{name}");
+            all.push((
+                "resource policy",
+                "PutResourcePolicy",
+                json!({ "ResourceArn": arn, "Policy": policy }),
+            ));
+        }
+        all
+    }
+
+    /// What the table had at AWS, and can't have here.
+    pub fn missing_features(&self) -> impl Iterator<Item = &'static str> {
+        let features = [
+            ("replicas", !list(self.member("Replicas")).is_empty()),
+            ("vector indexes", !list(self.member("VectorIndexes")).is_empty()),
+        ];
+        features
+            .into_iter()
+            .filter(|feature| feature.1)
+            .map(|feature| feature.0)
+    }
+
+    /// A table on demand is described with 0 units.
+    fn is_provisioned(&self) -> bool {
+        self.member("BillingModeSummary")["BillingMode"] != "PAY_PER_REQUEST"
+            && self.member("ProvisionedThroughput")["ReadCapacityUnits"].as_u64() > Some(0)
+    }
+
+    /// A description also has values that a request may not: dates, -1 for no maximum, a warm throughput that lags.
+    fn copy_throughputs(&self, described: &Value, request: &mut Value) {
+        for (side, mut floor) in ["Read", "Write"].into_iter().zip(WARM_ON_DEMAND) {
+            let mut copy = |group: &str, member: String, above: u64| {
+                let units = described[group][&member].as_u64().filter(|units| *units > above)?;
+                request[group][&member] = units.into();
+                Some(units)
+            };
+            if self.is_provisioned() {
+                floor = copy("ProvisionedThroughput", format!("{side}CapacityUnits"), 0).unwrap_or(0);
+            } else {
+                copy("OnDemandThroughput", format!("Max{side}RequestUnits"), 0);
+            }
+            copy("WarmThroughput", format!("{side}UnitsPerSecond"), floor);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Tries a schema and items on an empty table in memory, so that an import knows what a node would refuse before it
+//! writes anything. No item stays.
+
+use serde_json::{Map, Value, json};
+use torc_dynamodb::{Caller, InMemory};
+
+use super::schema::{LOCAL_INDEXES, Schema};
+use crate::session::dynamodb::{exception, message};
+
+const TABLE: &str = "trial";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fit {
+    Whole,
+    /// The item does not fit the key of a global index, which leaves it out. It may be older than the index.
+    TableOnly,
+}
+
+pub struct Trial<'a> {
+    tables: InMemory,
+    schema: &'a Schema,
+    has_local_indexes: bool,
+}
+
+impl<'a> Trial<'a> {
+    /// # Errors
+    /// Why there can be no such table.
+    pub fn new(schema: &'a Schema) -> Result<Self, String> {
+        let mut trial = Self {
+            tables: InMemory::default(),
+            schema,
+            has_local_indexes: !schema.indexes(LOCAL_INDEXES).is_empty(),
+        };
+        trial.request("CreateTable", &schema.creation(TABLE).to_string())?;
+        Ok(trial)
+    }
+
+    /// # Errors
+    /// Why the table can't have this item.
+    pub fn put(&mut self, item: &str) -> Result<Fit, String> {
+        match self.put_as(item, false) {
+            Ok(()) => Ok(Fit::Whole),
+            Err(_) => self.put_as(item, true).map(|()| Fit::TableOnly),
+        }
+    }
+
+    fn put_as(&mut self, item: &str, is_restored: bool) -> Result<(), String> {
+        let members = format!(r#""TableName":"{TABLE}","torc:restore":{is_restored},"Item":{item}"#);
+        if !self.has_local_indexes {
+            // A false condition saves the write. All but the size of local indexes' entries is checked before it.
+            return self.request(
+                "PutItem",
+                &format!(r#"{{{members},"ConditionExpression":"attribute_exists(a)"}}"#),
+            );
+        }
+        self.request("PutItem", &format!("{{{members}}}"))?;
+        let (mut key, keys) = (
+            serde_json::from_str::<Map<_, _>>(item).unwrap_or_default(),
+            self.schema.keys(),
+        );
+        key.retain(|name, _| keys.iter().any(|key| key.0 == name));
+        self.request("DeleteItem", &json!({ "TableName": TABLE, "Key": key }).to_string())
+    }
+
+    fn request(&mut self, operation: &str, body: &str) -> Result<(), String> {
+        let target = format!("DynamoDB_20120810.{operation}");
+        let response = self.tables.request(&target, body.as_bytes(), &Caller::default());
+        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        if response.status == 200 || exception(&answer) == "ConditionalCheckFailedException" {
+            return Ok(());
+        }
+        Err(message(&answer))
+    }
+}

@@ -1,0 +1,105 @@
+//! `torc get`: the raw value of a key.
+
+use bytes::Bytes;
+use clap::Args;
+use http::Method;
+use serde_json::Value;
+use torc_host::escaping::{one_line, shell_word};
+
+use crate::client::paths::record_path;
+use crate::client::percent;
+use crate::failure::{Failure, Intent};
+use crate::flags::strictness::Sureness;
+use crate::flags::values;
+use crate::session::Session;
+use crate::terminal::{note, print_line, print_value};
+
+/// `torc get`.
+#[derive(Debug, Args)]
+pub struct GetArgs {
+    /// The bucket
+    pub bucket: String,
+    /// The key
+    pub key: String,
+    /// The sort key
+    #[arg(long)]
+    pub sort_key: Option<String>,
+    /// Answers to wait for: a number or a name such as quorum
+    #[arg(long, value_parser = values::quorum)]
+    pub r: Option<String>,
+    /// The same, as a consistency level
+    #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
+    pub consistency: Option<String>,
+    /// In a consistent bucket, let a follower answer alone, from records that may lag by about 3 s
+    #[arg(long, conflicts_with = "strict")]
+    pub stale: bool,
+    #[command(flatten)]
+    pub sureness: Sureness,
+}
+
+/// Prints the value; several siblings are a failure unless JSON was asked for.
+pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
+    let [strict, timeout] = args.sureness.pairs();
+    let sort = ("sort", args.sort_key.clone());
+    let pairs = [
+        sort,
+        ("r", args.r.clone()),
+        ("consistency", args.consistency.clone()),
+        ("stale", args.stale.then(|| "true".to_owned())),
+        strict,
+        timeout,
+    ];
+    let target = record_path(&args.bucket, &args.key) + &percent::query(&pairs);
+    if session.json {
+        let headers = [("accept", "application/json")];
+        let answer = session.call(Intent::Read, Method::GET, &target, &headers, Bytes::new(), &[200])?;
+        print_line(String::from_utf8_lossy(&answer.body).trim_end());
+        return Ok(());
+    }
+    let answer = session.call(Intent::Read, Method::GET, &target, &[], Bytes::new(), &[200, 300])?;
+    if answer.status == 300 {
+        return Err(several(&answer.body, args));
+    }
+    print_value(&answer.body);
+    Ok(())
+}
+
+/// One line per sibling on stderr, then the failure.
+fn several(body: &[u8], args: &GetArgs) -> Failure {
+    let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
+    let siblings = parsed["siblings"].as_array().cloned().unwrap_or_default();
+    for sibling in &siblings {
+        let part = |name: &str| sibling[name].as_str().unwrap_or("-").to_owned();
+        note(&[part("dot"), part("written_at"), shown(&part("value"))].join("  "));
+    }
+    let mut words = vec!["torc".to_owned(), "put".to_owned()];
+    words.extend(
+        args.sort_key
+            .iter()
+            .map(|sort| format!("--sort-key={}", shell_word(sort))),
+    );
+    words.extend((args.bucket.starts_with('-') || args.key.starts_with('-')).then(|| "--".to_owned()));
+    words.extend([shell_word(&args.bucket), shell_word(&args.key)]);
+    let message = format!(
+        "{} siblings; `torc get --json` shows them with their context, and `{} VALUE` replaces them all",
+        siblings.len(),
+        words.join(" ")
+    );
+    Failure::local("siblings", message)
+}
+
+/// A value on one line of a terminal.
+fn shown(base64: &str) -> String {
+    use base64::Engine;
+    const BYTES_MAX: usize = 60;
+    let Ok(bytes) = base64::engine::general_purpose::STANDARD.decode(base64) else {
+        return base64.to_owned();
+    };
+    let cut = &bytes[..bytes.len().min(BYTES_MAX)];
+    let more = if bytes.len() > BYTES_MAX {
+        format!("… ({} bytes)", bytes.len())
+    } else {
+        String::new()
+    };
+    one_line(cut) + &more
+}

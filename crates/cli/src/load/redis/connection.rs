@@ -1,0 +1,83 @@
+//! A blocking connection to a Redis port, over TCP or TLS.
+
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rustls::{ClientConnection, StreamOwned};
+use torc_host::http_client::{Credentials, server_name};
+use torc_redis::{Reply, wire};
+
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
+/// As long as a replica of Redis waits for its primary.
+pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// A name and its arguments.
+pub type Command = Vec<Bytes>;
+
+pub trait Stream: Read + Write + Send {}
+
+impl<T: Read + Write + Send> Stream for T {}
+
+pub struct Connection {
+    pub stream: BufReader<Box<dyn Stream>>,
+    /// The same socket, for its timeouts and its address.
+    pub socket: TcpStream,
+}
+
+pub fn command<const N: usize>(words: [&(dyn AsRef<[u8]> + '_); N]) -> Command {
+    words.map(|word| Bytes::copy_from_slice(word.as_ref())).into()
+}
+
+/// The text of an error reply.
+pub fn error_in(reply: &Reply) -> Option<String> {
+    let Reply::Error(text) = reply else { return None };
+    Some(String::from_utf8_lossy(text).into_owned())
+}
+
+impl Connection {
+    /// With `tls`, the server's certificate must name the host, and be signed by one of those authorities.
+    pub fn open(address: &str, tls: Option<&Credentials>) -> io::Result<Self> {
+        let connect = |socket: SocketAddr| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX);
+        let nowhere = Err(ErrorKind::AddrNotAvailable.into());
+        let socket = address
+            .to_socket_addrs()?
+            .fold(nowhere, |tried, socket| tried.or_else(|_| connect(socket)))?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(SILENCE_MAX))?;
+        socket.set_write_timeout(Some(SILENCE_MAX))?;
+        let stream: Box<dyn Stream> = match tls {
+            None => Box::new(socket.try_clone()?),
+            Some(credentials) => {
+                let (config, name) = (credentials.tls(), server_name(address));
+                let client = ClientConnection::new(config.map_err(io::Error::other)?, name.map_err(io::Error::other)?);
+                Box::new(StreamOwned::new(client.map_err(io::Error::other)?, socket.try_clone()?))
+            }
+        };
+        Ok(Self {
+            stream: BufReader::with_capacity(64 << 10, stream),
+            socket,
+        })
+    }
+
+    pub fn send<'a>(&mut self, commands: impl IntoIterator<Item = &'a Command>) -> io::Result<()> {
+        let mut out = Vec::new();
+        commands
+            .into_iter()
+            .for_each(|command| wire::write_command(&mut out, command));
+        self.stream.get_mut().write_all(&out)?;
+        self.stream.get_mut().flush()
+    }
+
+    /// Sends a pipeline, and reads a reply for each of its commands.
+    pub fn ask_all(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
+        self.send(commands)?;
+        commands.iter().map(|_| wire::read_reply(&mut self.stream)).collect()
+    }
+
+    pub fn ask(&mut self, command: &Command) -> io::Result<Reply> {
+        self.send([command])?;
+        wire::read_reply(&mut self.stream)
+    }
+}

@@ -1,0 +1,102 @@
+//! What a load from Redis has done, and what it has left out. Nothing is left out without being counted.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use torc_host::escaping::one_line;
+
+use crate::failure::Failure;
+use crate::session::Session;
+use crate::terminal::{note, print_line};
+
+/// So many are named for each reason.
+const NAMED_MAX: usize = 20;
+/// Errors repeat sizes and names, so there may be any number of texts.
+const REASONS_MAX: usize = 100;
+const NAME_BYTES_MAX: usize = 128;
+
+#[derive(Default)]
+pub struct Report {
+    pub keys: u64,
+    pub libraries: u64,
+    pub expired: u64,
+    /// Keys that the bucket had already.
+    pub kept: u64,
+    /// Writes that followed the snapshot.
+    pub commands: u64,
+    left_out: BTreeMap<String, (u64, Vec<String>)>,
+    is_json: bool,
+}
+
+impl Report {
+    pub fn new(session: &Session) -> Self {
+        Self {
+            is_json: session.json,
+            ..Self::default()
+        }
+    }
+
+    /// Notes that a key, a library or a write is missing in the copy.
+    pub fn leave_out(&mut self, name: &[u8], why: &str) {
+        let name = name[..name.len().min(NAME_BYTES_MAX)].escape_ascii().to_string();
+        let has_room = self.left_out.len() < REASONS_MAX || self.left_out.contains_key(why);
+        let reason = if has_room { why } else { "other reasons" };
+        let (count, names) = self.left_out.entry(reason.to_owned()).or_default();
+        *count += 1;
+        if names.len() < NAMED_MAX {
+            names.push(name.clone());
+            self.say(&format!("left out: \"{name}\": {}", one_line(why)));
+        }
+    }
+
+    pub fn left_out(&self) -> u64 {
+        self.left_out.values().map(|(count, _)| count).sum()
+    }
+
+    /// A line for whoever watches.
+    pub fn say(&self, text: &str) {
+        if !self.is_json {
+            note(text);
+        }
+    }
+
+    /// Prints the counts. It is a failure if anything was left out.
+    pub fn finish(self, session: &Session) -> Result<(), Failure> {
+        let reasons = self.left_out.iter();
+        let reasons = reasons.map(|(why, (count, names))| json!({"why": why, "count": count, "names": names}));
+        let summary = json!({
+            "records": self.keys, "libraries": self.libraries, "expired": self.expired, "kept": self.kept,
+            "commands": self.commands, "left_out": Value::from_iter(reasons),
+        });
+        let counts = [
+            (self.libraries, "libraries of functions loaded"),
+            (self.expired, "keys that had expired"),
+            (self.kept, "keys that the bucket had already, and that stay as they are"),
+            (self.commands, "writes applied after the snapshot"),
+        ];
+        let mut lines = vec![format!("keys loaded: {}", self.keys)];
+        lines.extend(
+            counts
+                .iter()
+                .filter(|(count, _)| *count > 0)
+                .map(|(count, what)| format!("{what}: {count}")),
+        );
+        lines.extend(
+            self.left_out
+                .iter()
+                .map(|(why, (count, _))| format!("left out: {count}: {}", one_line(why))),
+        );
+        print_line(&if session.json {
+            summary.to_string()
+        } else {
+            lines.join("\n")
+        });
+        match self.left_out() {
+            0 => Ok(()),
+            count => Err(Failure::local(
+                "left_out",
+                format!("{count} keys or writes were left out; all others are loaded"),
+            )),
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Loads the keys of an RDB snapshot, in pipelines of `TORC.IMPORT`. Such a pipeline may be sent twice.
+
+use std::io::Read;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use torc_redis::rdb::{self, Damage, Found};
+use torc_redis::{Piece, Reply};
+use torc_txn::slots::slot_of;
+
+use super::connection::{Command, command, error_in};
+use super::report::Report;
+use super::target::{Target, is_temporary};
+use crate::failure::Failure;
+use crate::input::slot_order::SlotOrder;
+use crate::terminal::progress::Progress;
+
+const BATCH_PIECES: usize = 1_000;
+const BATCH_BYTES: usize = 1 << 20;
+
+struct Loading<'a> {
+    target: &'a mut Target,
+    report: &'a mut Report,
+    progress: Progress,
+    /// Of the window and the batch.
+    database: u64,
+    /// Keys of one piece. The Redis port does not tell whether a bucket is split.
+    window: SlotOrder<Encoded>,
+    /// Each command, and whether it completes a key.
+    batch: Vec<(Command, bool)>,
+    bytes: usize,
+    /// A key of which a piece was refused. Its further pieces are not sent.
+    refused: Option<(u64, Bytes)>,
+}
+
+/// A piece of a key.
+struct Encoded {
+    key: Bytes,
+    piece: Bytes,
+    expires_ms: u64,
+    is_last: bool,
+}
+
+enum Stop {
+    Damaged(Damage),
+    Failed(Failure),
+}
+
+impl From<Damage> for Stop {
+    fn from(damage: Damage) -> Self {
+        Self::Damaged(damage)
+    }
+}
+
+pub fn damaged(name: &str, damage: &Damage) -> Failure {
+    Failure::local("damaged", format!("{name} can't be read {damage}"))
+}
+
+/// Returns the database in which the writes begin that follow the snapshot.
+pub fn load(
+    source: impl Read,
+    name: &str,
+    target: &mut Target,
+    progress: Progress,
+    report: &mut Report,
+) -> Result<u64, Failure> {
+    let mut loading = Loading {
+        target,
+        report,
+        progress,
+        database: 0,
+        window: SlotOrder::new(true),
+        batch: Vec::new(),
+        bytes: 0,
+        refused: None,
+    };
+    let mut first_database = 0;
+    let read = rdb::read_file(source, now_ms(), &mut |found| {
+        match found {
+            Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
+            Found::Library(piece) => loading
+                .target
+                .keep_for_libraries(command([&"TORC.IMPORT", &"", &piece.encode()])),
+            Found::Foreign {
+                database,
+                key,
+                type_name,
+            } if loading.target.wants(database) => {
+                loading
+                    .report
+                    .leave_out(&key, &format!("it has the type {type_name} of a module"));
+            }
+            Found::Foreign { .. } => {}
+            Found::ModuleData { type_name } => {
+                loading.report.say(&format!(
+                    "note: the module of the type {type_name} has settings, which stay behind"
+                ));
+            }
+            Found::FirstDatabase(database) => first_database = database,
+        }
+        Ok(())
+    });
+    let ended = match read {
+        Ok(()) => loading
+            .drain()
+            .and_then(|()| loading.target.settle_libraries(loading.report)),
+        Err(Stop::Damaged(damage)) => Err(damaged(name, &damage)),
+        Err(Stop::Failed(failure)) => Err(failure),
+    };
+    loading.progress.finish(true);
+    ended.map(|()| first_database)
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as u64
+}
+
+impl Loading<'_> {
+    fn add(&mut self, database: u64, key: Bytes, piece: &Piece) -> Result<(), Failure> {
+        if !self.target.wants(database)
+            || self
+                .refused
+                .as_ref()
+                .is_some_and(|last| *last == (database, key.clone()))
+        {
+            return Ok(());
+        }
+        if database != self.database {
+            self.drain()?;
+            self.database = database;
+        }
+        let encoded = Encoded {
+            key,
+            piece: piece.encode(),
+            expires_ms: piece.expires_ms,
+            is_last: piece.is_last,
+        };
+        if piece.number > 0 || !piece.is_last {
+            return self.send(encoded);
+        }
+        self.window
+            .push(slot_of(&encoded.key), encoded.key.len() + encoded.piece.len(), encoded);
+        while let Some(next) = self.window.overflow() {
+            self.send(next)?;
+        }
+        Ok(())
+    }
+
+    /// Writes all that was added.
+    fn drain(&mut self) -> Result<(), Failure> {
+        while let Some(next) = self.window.pop() {
+            self.send(next)?;
+        }
+        self.flush()
+    }
+
+    fn send(
+        &mut self,
+        Encoded {
+            key,
+            piece,
+            expires_ms,
+            is_last,
+        }: Encoded,
+    ) -> Result<(), Failure> {
+        // A server that is followed may yet extend the ttl.
+        if !self.target.follows && expires_ms > 0 && expires_ms <= now_ms() {
+            self.report.expired += u64::from(is_last);
+            self.progress.add(0, is_last.into());
+            return Ok(());
+        }
+        self.bytes += key.len() + piece.len();
+        self.batch.push((vec!["TORC.IMPORT".into(), key, piece], is_last));
+        // A piece can be repeated only until the next one of its key has come.
+        if !is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        if self.batch.is_empty() {
+            return Ok(());
+        }
+        // A split bucket takes a commit wherever a pipeline changes its group.
+        self.batch.sort_by_cached_key(|(command, _)| slot_of(&command[1]));
+        let (batch, are_last): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
+        let mut attempts = 0;
+        let replies = self.target.patiently(self.database, self.report, |connection| {
+            attempts += 1;
+            let replies = connection.ask_all(&batch)?;
+            match replies.iter().filter_map(error_in).find(|error| is_temporary(error)) {
+                Some(error) => Err(std::io::Error::other(error)),
+                None => Ok(replies),
+            }
+        })?;
+        self.bytes = 0;
+        for ((command, is_last), reply) in batch.iter().zip(are_last).zip(replies) {
+            self.count(&command[1], is_last, reply, attempts > 1)?;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, key: &Bytes, is_last: bool, reply: Reply, is_repeated: bool) -> Result<(), Failure> {
+        match error_in(&reply) {
+            Some(error) if ["DISKFULL", "OOM", "NOPERM"].iter().any(|code| error.starts_with(code)) => {
+                return Err(Failure::local("refused", error));
+            }
+            Some(error) => {
+                self.report.leave_out(key, &error);
+                if !is_last {
+                    self.refused = Some((self.database, key.clone()));
+                }
+            }
+            None if !is_last => return Ok(()),
+            None if reply == Reply::flag(true) || is_repeated => self.report.keys += 1,
+            None if self.target.follows => {
+                let why = format!("the bucket has the key \"{}\" already", key.escape_ascii());
+                return Err(Failure::local("not_empty", why));
+            }
+            None => self.report.kept += 1,
+        }
+        self.progress.add(1, 1);
+        Ok(())
+    }
+}

@@ -1,0 +1,311 @@
+//! The cluster that takes the data: which bucket each database goes into, and a connection that outlives a node.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use torc_core::base::limits::DATABASES_MAX;
+use torc_host::config::{HTTP_PORT, RESP_PORT};
+use torc_host::files::secrets;
+use torc_host::http_client::{Credentials, Endpoint};
+use torc_redis::Reply;
+
+use super::RedisArgs;
+use super::connection::{Command, Connection, command, error_in};
+use super::report::Report;
+use crate::client::wrong_port;
+use crate::failure::Failure;
+use crate::session::Session;
+
+/// How long work is tried again, at one node after another.
+const PATIENCE: Duration = Duration::from_secs(30);
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// While a server is followed, nothing expires in the buckets. If this program dies, that ends after so long.
+const HOLD: Duration = Duration::from_secs(120);
+const RENEW_AFTER: Duration = Duration::from_secs(5);
+
+pub struct Target {
+    pub follows: bool,
+    endpoints: Vec<Endpoint>,
+    credentials: Credentials,
+    /// The bucket that takes the one database.
+    bucket: Option<String>,
+    only: Option<u64>,
+    /// With the database that it has chosen.
+    connection: Option<(Connection, Option<u64>)>,
+    /// The databases that have got anything.
+    used: BTreeSet<u64>,
+    /// A library belongs to a whole Redis, and here to a bucket. So each that is used gets all these commands.
+    libraries: Vec<Command>,
+    held_at: Instant,
+    /// A key in each bucket that names the last batch of writes. Exports leave such names out.
+    pub marker: Bytes,
+}
+
+/// True if the command may succeed in a moment, at this node or at another.
+pub fn is_temporary(error: &str) -> bool {
+    ["UNKNOWN", "NOREPLICAS", "BUSY ", "TRYAGAIN", "LOADING"]
+        .iter()
+        .any(|code| error.starts_with(code))
+}
+
+impl Target {
+    pub fn new(args: &RedisArgs, bucket: Option<String>, session: &mut Session) -> Result<Self, Failure> {
+        // Another protocol's answers would otherwise be taken for a node that is failing, and be retried.
+        match &args.redis_addr {
+            Some(address) => {
+                let is_tls = matches!(session.nodes.endpoint(), Endpoint::Tls(_));
+                wrong_port::unless_redis("--redis-addr", address, is_tls)?;
+            }
+            None => session.preflight(bucket.as_deref())?,
+        }
+        let beside = |endpoint: &Endpoint| {
+            let (host, port) = endpoint.address()?.rsplit_once(':')?;
+            endpoint.at(format!(
+                "{host}:{}",
+                port.parse::<u16>().ok()?.checked_add(RESP_PORT - HTTP_PORT)?
+            ))
+        };
+        let endpoints = match args.redis_addr.clone() {
+            Some(address) => vec![
+                session
+                    .nodes
+                    .endpoint()
+                    .at(address.clone())
+                    .unwrap_or(Endpoint::Plain(address)),
+            ],
+            None => session.nodes.all().iter().filter_map(beside).collect(),
+        };
+        if endpoints.is_empty() {
+            let why = "data from Redis goes to the Redis port, not to the admin socket; use --profile";
+            return Err(Failure::local("unreachable", why));
+        }
+        let run = secrets::draw().map_err(|error| Failure::local("no_randomness", error.to_string()))?;
+        Ok(Self {
+            follows: args.follow,
+            endpoints,
+            credentials: session.nodes.credentials().clone(),
+            bucket,
+            only: args.database,
+            connection: None,
+            used: BTreeSet::new(),
+            libraries: Vec::new(),
+            held_at: Instant::now(),
+            marker: [&b"\xfftorc-import:follow-"[..], &run.expose()[..16]].concat().into(),
+        })
+    }
+
+    pub fn wants(&self, database: u64) -> bool {
+        self.only.is_none_or(|only| only == database)
+    }
+
+    pub fn used(&self) -> Vec<u64> {
+        self.used.iter().copied().collect()
+    }
+
+    /// Fails unless these databases can go into consistent buckets.
+    pub fn check(&mut self, mut databases: BTreeSet<u64>) -> Result<(), Failure> {
+        if self.bucket.is_some() && databases.len() > 1 {
+            let why =
+                format!("there are keys in the databases {databases:?}; choose one with --database, or name no bucket");
+            return Err(Failure::local("several_databases", why));
+        }
+        if let Some(last) = databases
+            .last()
+            .filter(|last| self.bucket.is_none() && **last >= u64::from(DATABASES_MAX))
+        {
+            let why = format!(
+                "there are keys in database {last}, and Torc has only {DATABASES_MAX} databases; load each by itself \
+                 with --database, and name a bucket for this one"
+            );
+            return Err(Failure::local("refused", why));
+        }
+        if databases.is_empty() && (self.bucket.is_some() || self.only.is_some()) {
+            databases.insert(self.only.unwrap_or(0));
+        }
+        databases.into_iter().try_for_each(|database| {
+            let reply = self.attempts(database, |connection| {
+                ask(connection, &command([&"TORC.REVISION", &""]))
+            })?;
+            match error_in(&reply) {
+                None => Ok(()),
+                Some(error) if error.starts_with("WRONGMODE") => Err(self.not_consistent(database)),
+                Some(error) => Err(Failure::local("refused", error)),
+            }
+        })
+    }
+
+    fn not_consistent(&self, database: u64) -> Failure {
+        let advice = match &self.bucket {
+            Some(name) => format!("bucket '{name}' is available; name a consistent one, such as `strong`"),
+            None => format!(
+                "database {database} is an available bucket here; name a consistent bucket, or give the database one \
+                 with `torc cluster set-database {database} BUCKET`"
+            ),
+        };
+        Failure::local(
+            "wrong_mode",
+            format!("only a consistent bucket has all of Redis's types, and {advice}"),
+        )
+    }
+
+    /// Keeps a command about libraries for the databases that have got nothing yet.
+    pub fn keep_for_libraries(&mut self, command: Command) {
+        self.libraries.push(command);
+    }
+
+    /// Libraries without any key go to the first database.
+    pub fn settle_libraries(&mut self, report: &mut Report) -> Result<(), Failure> {
+        if self.used.is_empty() && !self.libraries.is_empty() {
+            self.begin(self.only.unwrap_or(0), report)?;
+        }
+        Ok(())
+    }
+
+    /// Does work in a database's bucket. It is done again after each error, so it must bear that.
+    pub fn patiently<T>(
+        &mut self,
+        database: u64,
+        report: &mut Report,
+        work: impl FnMut(&mut Connection) -> io::Result<T>,
+    ) -> Result<T, Failure> {
+        self.keep_holding()?;
+        if !self.used.contains(&database) {
+            self.begin(database, report)?;
+        }
+        self.attempts(database, work)
+    }
+
+    fn begin(&mut self, database: u64, report: &mut Report) -> Result<(), Failure> {
+        let all = match self.bucket {
+            Some(_) => self.used.iter().copied().chain([database]).collect(),
+            None => [database].into(),
+        };
+        self.check(all)?;
+        self.used.insert(database);
+        if self.follows {
+            self.hold(database, HOLD)?;
+        }
+        for command in self.libraries.clone() {
+            match error_in(&self.attempts(database, |connection| ask(connection, &command))?) {
+                Some(error) => report.leave_out(b"a library of functions", &error),
+                None => report.libraries += u64::from(self.used.len() == 1 && command[0] == "TORC.IMPORT"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Renews the hold on expiry, if that is due.
+    pub fn keep_holding(&mut self) -> Result<(), Failure> {
+        let since = self.held_at.elapsed();
+        if !self.follows || since < RENEW_AFTER {
+            return Ok(());
+        }
+        if since >= HOLD && !self.used.is_empty() {
+            let why = format!(
+                "this program has stood still for {} s, so keys may have expired too early",
+                since.as_secs()
+            );
+            return Err(Failure::local("too_late", why));
+        }
+        self.held_at = Instant::now();
+        self.used()
+            .into_iter()
+            .try_for_each(|database| self.hold(database, HOLD))
+    }
+
+    /// Keys expire again, and the markers go.
+    pub fn release(&mut self) -> Result<(), Failure> {
+        for database in self.used().into_iter().filter(|_| self.follows).collect::<Vec<_>>() {
+            self.hold(database, Duration::ZERO)?;
+            let delete = command([&"DEL", &self.marker]);
+            self.attempts(database, |connection| ask(connection, &delete))?;
+        }
+        Ok(())
+    }
+
+    fn hold(&mut self, database: u64, time: Duration) -> Result<(), Failure> {
+        let hold = command([&"TORC.HOLDEXPIRY", &time.as_millis().to_string()]);
+        let reply = self.attempts(database, |connection| ask(connection, &hold))?;
+        error_in(&reply).map_or(Ok(()), |error| {
+            Err(Failure::local("refused", format!("can't follow: {error}")))
+        })
+    }
+
+    fn attempts<T>(
+        &mut self,
+        database: u64,
+        mut work: impl FnMut(&mut Connection) -> io::Result<T>,
+    ) -> Result<T, Failure> {
+        let (began, mut attempts) = (Instant::now(), 0);
+        loop {
+            let done = match self.connected(database) {
+                Ok(connection) => work(connection?),
+                Err(error) => Err(error),
+            };
+            let error = match done {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            let address = self.endpoints[0].address().unwrap_or_default();
+            attempts += 1;
+            // A cluster that has never answered is probably not there.
+            if began.elapsed() > PATIENCE
+                || (self.used.is_empty() && self.connection.is_none() && attempts >= self.endpoints.len())
+            {
+                return Err(Failure::local(
+                    "unreachable",
+                    format!("Torc's Redis port at {address}: {error}"),
+                ));
+            }
+            self.connection = None;
+            self.endpoints.rotate_left(1);
+            std::thread::sleep(TRY_AGAIN_AFTER);
+        }
+    }
+
+    /// The connection, in a database's bucket. The inner error is a refusal, which another attempt would meet too.
+    fn connected(&mut self, database: u64) -> io::Result<Result<&mut Connection, Failure>> {
+        let refusal = |reply: Reply| error_in(&reply).map(|error| Failure::local("refused", error));
+        let (connection, chosen) = match &mut self.connection {
+            Some(known) => known,
+            none => {
+                let (endpoint, credentials) = (&self.endpoints[0], &self.credentials);
+                let tls = matches!(endpoint, Endpoint::Tls(_)).then_some(credentials);
+                let mut connection = Connection::open(endpoint.address().unwrap_or_default(), tls)?;
+                let peer = connection.socket.peer_addr()?.ip();
+                let key = if tls.is_some() {
+                    Ok(credentials.key())
+                } else {
+                    credentials.key_in_plain_text(peer)
+                };
+                if let Some(key) = key.map_err(io::Error::other)?
+                    && let Some(refused) = refusal(connection.ask(&command([&"AUTH", &key.expose()]))?)
+                {
+                    return Ok(Err(refused));
+                }
+                none.insert((connection, None))
+            }
+        };
+        if *chosen != Some(database) {
+            let choose = match &self.bucket {
+                Some(name) => command([&"TORC.USE", name]),
+                None => command([&"SELECT", &database.to_string()]),
+            };
+            if let Some(refused) = refusal(ask(connection, &choose)?) {
+                return Ok(Err(refused));
+            }
+            *chosen = Some(database);
+        }
+        Ok(Ok(connection))
+    }
+}
+
+/// A reply, unless it is a temporary error.
+pub fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> {
+    let reply = connection.ask(command)?;
+    error_in(&reply)
+        .filter(|error| is_temporary(error))
+        .map_or(Ok(reply), |error| Err(io::Error::other(error)))
+}

@@ -1,0 +1,4 @@
+//! The commands about a single node: `torc status` and `torc admin`.
+
+pub mod background;
+pub mod status;

@@ -1,0 +1,138 @@
+//! Questions to single members. The command's node relays them over its links, so one address or socket is enough. A
+//! member that it can't relay to is asked directly: one of the two is of an older release, or the link is down.
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use torc_frontends::http::MACHINES_UNKNOWN;
+use torc_frontends::http::api::{ClusterView, NodeLiveness, NodeRow, NodeState};
+use torc_host::config::{HTTP_PORT, join_host};
+use torc_host::http_client::{Answer, Credentials, Endpoint};
+
+use super::{Session, json_in, typed};
+use crate::client::{Client, percent};
+use crate::failure::{CallError, Failure, Intent};
+
+/// A way to the members that `/v1/cluster` lists. Threads may share it.
+pub struct Members {
+    relay: Endpoint,
+    credentials: Credentials,
+}
+
+impl Members {
+    /// By way of the node that the session has asked last.
+    pub fn of(session: &Session) -> Self {
+        Self {
+            relay: session.nodes.endpoint().clone(),
+            credentials: session.nodes.credentials().clone(),
+        }
+    }
+
+    /// A member's answer to a GET of a path.
+    pub fn ask(&self, node: &NodeRow, path: &str) -> Result<Value, Failure> {
+        let answer = self.relayed(node, path).or_else(|why| {
+            // The admin socket's rights end at its node.
+            let direct = self.relay.at(http_address(node)).ok_or(CallError::NotSent(why))?;
+            Client::probe(&direct, &self.credentials, path)
+        });
+        match answer {
+            Ok(answer) if answer.status == 200 => json_in(&answer, path),
+            Ok(answer) => Err(Failure::answered(&answer)),
+            Err(error @ CallError::Lost(_)) => Err(Failure::unanswered(error, Intent::Read)),
+            Err(error) => Err(Failure::local("unreachable", error.to_string())),
+        }
+    }
+
+    /// The same as one of the API's documents.
+    pub fn read<T: DeserializeOwned>(&self, node: &NodeRow, path: &str) -> Result<T, Failure> {
+        typed(&self.ask(node, path)?)
+    }
+
+    /// The same of several members, all at once, so that their timeouts overlap.
+    pub fn read_each<'a, T: DeserializeOwned + Send>(
+        &self,
+        nodes: impl Iterator<Item = &'a NodeRow>,
+        path: &str,
+    ) -> Vec<(String, Result<T, Failure>)> {
+        std::thread::scope(|scope| {
+            let ask = |node: &'a NodeRow| scope.spawn(move || (node.name.clone(), self.read(node, path)));
+            let asked = Vec::from_iter(nodes.map(ask));
+            asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
+        })
+    }
+
+    /// The member's own answer, or why the relay has none.
+    fn relayed(&self, node: &NodeRow, path: &str) -> Result<Answer, String> {
+        let query = percent::query(&[("node", Some(node.name.clone()))]);
+        let get = |path: &str| {
+            let answer = Client::probe(&self.relay, &self.credentials, &format!("{path}{query}"));
+            answer.map_err(|error| error.to_string())
+        };
+        let answer = get(path)?;
+        // The relay fails with the statuses with which a member refuses, but no member refuses /healthz.
+        if matches!(answer.status, 200 | 401 | 403) || get("/healthz")?.status == 200 {
+            Ok(answer)
+        } else {
+            Err(Failure::answered(&answer).message().to_owned())
+        }
+    }
+}
+
+/// `HOST:PORT` of a listed member's HTTP port.
+pub fn http_address(node: &NodeRow) -> String {
+    join_host(
+        node.host.trim_matches(['[', ']']),
+        node.base_port.saturating_add(HTTP_PORT),
+    )
+}
+
+/// The members that were not removed.
+pub fn listed(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+    cluster.nodes.iter().filter(|node| node.state != NodeState::Removed)
+}
+
+/// The members that gossip has alive.
+pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+    cluster.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive)
+}
+
+/// The members of a machine.
+///
+/// # Errors
+/// It has none, or the cluster knows no machines yet.
+pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
+    if listed(cluster).any(|node| node.machine.is_empty()) {
+        return Err(Failure::local("change_refused", MACHINES_UNKNOWN));
+    }
+    let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine));
+    if nodes.is_empty() {
+        let message = format!("no member is on a machine named '{machine}'; `torc cluster status` lists them");
+        return Err(Failure::local("not_found", message));
+    }
+    Ok(nodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Release 0.3.0 shows no machines, and this one shows none until all members are upgraded.
+    #[test]
+    fn a_machine_is_refused_during_an_upgrade() {
+        let cluster = json!({
+            "cluster": "torc", "ring_epoch": 1, "partitions": 16, "state": "settled", "at_rest": true,
+            "nodes_awaited": 0, "databases": {}, "groups": [], "blocked": [],
+            "nodes": [{
+                "id": "1", "name": "n1", "host": "h", "base_port": 7000, "dc": "dc1", "rack": "rack1", "capacity": 1,
+                "liveness": "alive", "state": "serving", "voter": true, "virtual_nodes": 16,
+                "holds": 16, "to_take": 0, "to_give": 0, "to_clear": 0, "bytes_per_second": 0,
+            }],
+        });
+        let mut cluster: ClusterView = serde_json::from_value(cluster).expect("a cluster");
+        let refusal = on_machine(&cluster, "n1").expect_err("no machine is known");
+        assert_eq!(refusal.message(), MACHINES_UNKNOWN);
+        cluster.nodes[0].machine = "n1".into();
+        assert!(on_machine(&cluster, "n1").is_ok_and(|nodes| nodes.len() == 1));
+    }
+}

@@ -1,0 +1,124 @@
+//! A worker pool with one connection per thread: each takes the next job, and all results go to one channel.
+
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::Session;
+use crate::failure::Failure;
+
+/// How many: enough that the node always has one to answer while others are on their way.
+const HANDS: usize = 8;
+
+/// Its threads end with the program, or when nobody waits for their results.
+pub struct Pool<J, R> {
+    jobs: Sender<J>,
+    results: Receiver<Result<R, Failure>>,
+    sender: SyncSender<Result<R, Failure>>,
+    under_way: usize,
+    /// Jobs under way at a time: each has its result or will have it.
+    jobs_max: usize,
+}
+
+impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
+    /// Connections like `session`; `work` does one job.
+    pub fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
+    where
+        W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
+    {
+        Self::with_hands(HANDS, session, work)
+    }
+
+    /// The same with so many connections.
+    pub fn with_hands<W>(hands: usize, session: &Session, work: W) -> Result<Self, Failure>
+    where
+        W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
+    {
+        let jobs_max = 2 * hands;
+        let (jobs, waiting) = channel::<J>();
+        let (sender, results) = sync_channel(jobs_max);
+        let (waiting, work) = (Arc::new(Mutex::new(waiting)), Arc::new(work));
+        for _ in 0..hands {
+            let mut session = session.another()?;
+            let (waiting, work, sender) = (Arc::clone(&waiting), Arc::clone(&work), sender.clone());
+            std::thread::spawn(move || {
+                loop {
+                    let job = waiting.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                    let Ok(job) = job else { return };
+                    let result = work(&mut session, job);
+                    let has_failed = result.is_err();
+                    // Nobody listens if another one failed before.
+                    if sender.send(result).is_err() || has_failed {
+                        return;
+                    }
+                }
+            });
+        }
+        Ok(Self {
+            jobs,
+            results,
+            sender,
+            under_way: 0,
+            jobs_max,
+        })
+    }
+
+    /// Submits a job. If too many are in flight, first waits for an earlier one's result.
+    pub fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
+        let result = if self.under_way == self.jobs_max {
+            self.take()?
+        } else {
+            None
+        };
+        // The threads live as long as this does, or have failed, which the next result says.
+        let _ = self.jobs.send(job);
+        self.under_way += 1;
+        Ok(result)
+    }
+
+    /// The next result, or the first failure; `None` once there is nothing to wait for.
+    pub fn take(&mut self) -> Result<Option<R>, Failure> {
+        if self.under_way == 0 {
+            return Ok(None);
+        }
+        self.under_way -= 1;
+        self.results.recv().expect("this holds a sender itself").map(Some)
+    }
+
+    /// Waits for all that is under way.
+    pub fn take_all(&mut self, mut each: impl FnMut(R) -> Result<(), Failure>) -> Result<(), Failure> {
+        while let Some(result) = self.take()? {
+            each(result)?;
+        }
+        Ok(())
+    }
+
+    /// Throws away all that is under way. Fails if a signal has come, even while nothing was.
+    pub fn discard(&mut self) -> Result<(), Failure> {
+        self.take_all(|_| Ok(()))?;
+        self.results.try_recv().map_or(Ok(()), |result| result.map(drop))
+    }
+
+    /// From now on a signal that asks this program to end is a failure, so that it can clean up.
+    pub fn fail_on_signals(&self) -> std::io::Result<()> {
+        use tokio::signal::unix::{SignalKind, signal};
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (mut interrupt, mut terminate) = {
+            let _guard = runtime.enter();
+            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
+        };
+        let sender = self.sender.clone();
+        std::thread::spawn(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    _ = interrupt.recv() => {}
+                    _ = terminate.recv() => {}
+                }
+            });
+            let _ = sender.send(Err(Failure::local(
+                "interrupted",
+                "ended by a signal before all was done",
+            )));
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,231 @@
+//! The node's configuration: a new one from the flags, or the one that is there, if the flags agree with it.
+//! Only the flags of backups and further nodes (`nodes.rs`) change one that is there.
+
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use toml::{Table, Value};
+use torc_host::config::{ADMIN_SOCKET, Config, Layers, Problems, home, memory, split_address};
+use torc_host::tls::token::Token;
+
+use super::SetupArgs;
+use super::backups::Backups;
+use super::layout::{Layout, PASSWORD, STATE, TOKEN};
+
+pub const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
+
+#[derive(Debug)]
+pub struct Settings {
+    pub config: Config,
+    /// Of the configuration file, as it is to be.
+    pub text: String,
+    pub file: ConfigFile,
+    /// `None` without a `--backup-` flag.
+    pub backups: Option<Backups>,
+    /// What `--token-file` names, to be copied.
+    pub token_source: Option<PathBuf>,
+    /// The same for `--password-file`.
+    pub password_source: Option<PathBuf>,
+}
+
+/// What becomes of the configuration file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ConfigFile {
+    New,
+    Changed,
+    Kept,
+}
+
+impl Settings {
+    /// The environment does not count: the service would not have it.
+    ///
+    /// # Errors
+    /// Every problem of the configuration and of its data directory.
+    pub fn plan(args: &SetupArgs, layout: &Layout) -> anyhow::Result<Self> {
+        let mut flags = Layers::default();
+        args.node.lay_over(&mut flags);
+        ensure!(flags.problems.is_empty(), Problems(flags.problems));
+        let token_source = redirect(&mut flags.table, "token_file", &layout.path(TOKEN))?;
+        let password_source = redirect(&mut flags.table, "password_file", &layout.path(PASSWORD))?;
+        if args.new_token {
+            flags.table.insert("token_file".into(), text(&layout.path(TOKEN)));
+        }
+        if let Some(Value::String(dir)) = flags.table.get("dir") {
+            let dir = home::resolve(dir).map_err(anyhow::Error::msg).context("--dir")?;
+            flags
+                .table
+                .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
+        }
+        let path = layout.config();
+        let (config, text, file, backups) = match std::fs::read_to_string(&path) {
+            Ok(held) => {
+                let mut text = held.clone();
+                let backups = Backups::plan(&args.backups, layout, &mut text)?;
+                let config = agreeing(&path, &text, &flags.table)?;
+                let file = if text == held {
+                    ConfigFile::Kept
+                } else {
+                    ConfigFile::Changed
+                };
+                (config, text, file, backups)
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                complete(&mut flags.table, args.nodes.unwrap_or(1), layout)?;
+                let mut text = format!("{HEADING}{}", flags.table);
+                let mut config = Config::from_layers(flags)?;
+                check_reach(&config)?;
+                let backups = Backups::plan(&args.backups, layout, &mut text)?;
+                if backups.is_some() {
+                    config = agreeing(&path, &text, &Table::new())?;
+                }
+                (config, text, ConfigFile::New, backups)
+            }
+            Err(error) => bail!("cannot read {}: {error}", path.display()),
+        };
+        check_directory(&config, &path)?;
+        Ok(Self {
+            config,
+            text,
+            file,
+            backups,
+            token_source,
+            password_source,
+        })
+    }
+
+    /// Those of a further node, which shares the first one's secrets and files of backups.
+    ///
+    /// # Errors
+    /// As [`Self::plan`].
+    pub fn further(text: String, file: ConfigFile, layout: &Layout) -> anyhow::Result<Self> {
+        let config = agreeing(&layout.config(), &text, &Table::new())?;
+        check_directory(&config, &layout.config())?;
+        Ok(Self {
+            config,
+            text,
+            file,
+            backups: None,
+            token_source: None,
+            password_source: None,
+        })
+    }
+
+    /// # Errors
+    /// Every problem of the new text.
+    pub fn rewrite(&mut self, text: String, layout: &Layout) -> anyhow::Result<()> {
+        if text != self.text && self.file == ConfigFile::Kept {
+            self.file = ConfigFile::Changed;
+        }
+        self.config = agreeing(&layout.config(), &text, &Table::new())?;
+        self.text = text;
+        Ok(())
+    }
+}
+
+fn check_directory(config: &Config, path: &Path) -> anyhow::Result<()> {
+    match config
+        .migration_problem(Some(path), None)
+        .or_else(|| config.directory_problem())
+    {
+        Some(problem) => bail!("{problem}"),
+        None => Ok(()),
+    }
+}
+
+pub fn text(path: &Path) -> Value {
+    path.display().to_string().into()
+}
+
+/// Lets a setting name the copy of its file, and gives the original.
+fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option<PathBuf>> {
+    let Some(given) = flags.get_mut(name) else {
+        return Ok(None);
+    };
+    let (given, flag) = (std::mem::replace(given, text(copy)), name.replace('_', "-"));
+    let given = given.as_str().unwrap_or_default();
+    ensure!(
+        Token::parse(given.as_bytes()).is_err() || Path::new(given).exists(),
+        "--{flag} takes a file, not the secret itself, which others could see in the list of processes"
+    );
+    let source = home::resolve(given).map_err(anyhow::Error::msg);
+    source.map(Some).with_context(|| format!("--{flag}"))
+}
+
+/// The configuration that is there, unless a flag asks for another.
+fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
+    let (mut layers, shown) = (Layers::default(), path.display().to_string());
+    layers.file(&shown, held);
+    let config = Config::from_layers(layers)?;
+    let settings = Table::try_from(&config)?;
+    let differing = flags.iter().filter(|(name, value)| settings.get(*name) != Some(value));
+    let differing = Vec::from_iter(differing.map(|(name, value)| format!("`{name} = {value}`")));
+    ensure!(
+        differing.is_empty(),
+        "{shown} exists, and does not say {}; edit it and restart the node, or delete it if the node has never served",
+        differing.join(" or ")
+    );
+    ensure!(
+        config.dir.is_absolute(),
+        "{shown} needs `dir = \"{STATE}\"`, or another whole path"
+    );
+    Ok(config)
+}
+
+/// Adds what no flag has said.
+fn complete(settings: &mut Table, nodes: u16, layout: &Layout) -> anyhow::Result<()> {
+    let has_join = settings
+        .get("join")
+        .and_then(Value::as_array)
+        .is_some_and(|join| !join.is_empty());
+    if !settings.contains_key("name") {
+        settings.insert("name".into(), machine_name(has_join)?.into());
+    }
+    let is_secured = !settings.contains_key("insecure");
+    if is_secured && (has_join || nodes > 1 || !settings.contains_key("password_file")) {
+        settings.insert("token_file".into(), text(&layout.path(TOKEN)));
+    }
+    let state = layout.path(STATE);
+    if *settings.entry("dir").or_insert(text(&state)) != text(&state) && is_secured {
+        // Where the command line looks for it.
+        settings.insert("admin_socket".into(), text(&state.join(ADMIN_SOCKET)));
+    }
+    settings.entry("redis").or_insert("consistent".into());
+    if let Some(bytes) = memory::cgroup_limit_bytes().or_else(memory::machine_bytes) {
+        settings.insert(
+            "memory_max".into(),
+            format!("{}MiB", memory::share_of(bytes).0 >> 20).into(),
+        );
+    }
+    Ok(())
+}
+
+/// The host name without its domain.
+fn machine_name(has_join: bool) -> anyhow::Result<String> {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let name = name.context("this machine's name is unknown; give --name")?;
+    let name = name.trim().split('.').next().unwrap_or_default();
+    ensure!(
+        name != "localhost" || !has_join,
+        "this machine is named localhost, and each node needs a name of its own; give --name"
+    );
+    Ok(name.to_owned())
+}
+
+/// A node on loopback would join, and then be out of reach for its cluster.
+fn check_reach(config: &Config) -> anyhow::Result<()> {
+    let is_loopback = |address: &str| {
+        let host = split_address(address).map_or(address, |(host, _)| host);
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    match config.join.iter().find(|address| !is_loopback(address)) {
+        Some(other) if is_loopback(&config.advertised()) => {
+            bail!(
+                "{other} of --join can't reach this node at {}; give --host with this machine's address",
+                config.host
+            )
+        }
+        Some(_) | None => Ok(()),
+    }
+}

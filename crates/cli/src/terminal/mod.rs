@@ -1,0 +1,45 @@
+//! Terminal output. Keys, values, names and a node's messages are untrusted text, so control characters are escaped
+//! here. Only keys and values that go to a pipe or a file stay exactly as they are.
+
+pub mod progress;
+
+use std::io::{IsTerminal, Write};
+
+use serde_json::Value;
+use torc_host::escaping::{escaped, one_line, plain_lines};
+
+/// Prints lines of our own making on standard output. JSON keeps its meaning, because the escapes are JSON's.
+pub fn print_line(text: &str) {
+    print_bytes((plain_lines(text) + "\n").as_bytes());
+}
+
+/// Prints exactly these bytes; a closed pipe (`torc list | head`) ends the program quietly.
+pub fn print_bytes(bytes: &[u8]) {
+    let mut out = std::io::stdout().lock();
+    if out.write_all(bytes).and_then(|()| out.flush()).is_err() {
+        std::process::exit(0);
+    }
+}
+
+/// Prints a value: exactly, unless a terminal shows it.
+pub fn print_value(value: &[u8]) {
+    if std::io::stdout().is_terminal() {
+        print_bytes((escaped(value, &['\n', '\t']) + "\n").as_bytes());
+    } else {
+        print_bytes(value);
+    }
+}
+
+/// Prints one line on standard error.
+pub fn note(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{}", one_line(text));
+}
+
+/// A JSON value for a table: texts on one line and without quotes, nothing as `-`.
+pub fn shown(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => one_line(text),
+        other => one_line(other.to_string()),
+    }
+}

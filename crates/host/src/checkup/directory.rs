@@ -1,0 +1,72 @@
+//! The checks of the data directory and of the disk below it.
+
+use std::fs::{File, TryLockError};
+use std::path::Path;
+
+use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
+
+use crate::config::{Config, Storage};
+use crate::data_dir::owners;
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let (dir, there) = (config.dir.display(), nearest_existing(&config.dir));
+    let unwritable = || {
+        let error = tempfile::tempfile_in(there).and_then(|file| file.sync_all()).err()?;
+        let cause = format!(
+            "cannot write to {}, for the data directory {dir}: {error}",
+            there.display()
+        );
+        Some(table::DIRECTORY_UNUSABLE.found(cause))
+    };
+    let problem = owners::barred_file(config).or_else(|| config.migration_problem(None, None));
+    let problem = problem.or_else(|| config.directory_problem());
+    let unopened = problem.map(|problem| table::DIRECTORY_UNUSABLE.found(problem.to_string()));
+    let kind = unsuitable_kind(there).filter(|_| config.storage == Storage::Disk);
+    let unsuitable = kind.map(|kind| table::DISK_UNSUITABLE.found(format!("{dir} is on {kind}")));
+    unopened.or_else(unwritable).into_iter().chain(unsuitable).collect()
+}
+
+/// For a node that does not run. One that runs knows its space better.
+pub(super) fn check_space(config: &Config) -> Option<Finding> {
+    let disk = rustix::fs::statvfs(nearest_existing(&config.dir)).ok()?;
+    let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), config.free_space_min.0);
+    match low_space(free, needed, 0)? {
+        low if free < needed => Some(table::DISK_FULL.found(low.cause)),
+        low => Some(low),
+    }
+}
+
+/// A finding if less room is left than `needed` once more, and a tenth of the data.
+pub fn low_space(free_bytes: u64, needed_bytes: u64, data_bytes: u64) -> Option<Finding> {
+    let (free, needed) = (free_bytes >> 20, needed_bytes >> 20);
+    let cause = format!("{free} MiB are free on the disk, and below {needed} MiB values are refused");
+    // A store that has not looked at its disk yet knows no need.
+    let is_low = needed_bytes > 0 && free_bytes < needed_bytes.saturating_mul(2).saturating_add(data_bytes / 10);
+    is_low.then(|| table::DISK_LOW.found(cause))
+}
+
+/// True while a process has the store open.
+pub fn is_locked(dir: &Path) -> bool {
+    File::open(dir.join("lock")).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
+/// The directory, or the one in which the node will make it.
+fn nearest_existing(dir: &Path) -> &Path {
+    dir.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."))
+}
+
+/// The numbers are those of statfs(2).
+#[cfg(target_os = "linux")]
+fn unsuitable_kind(dir: &Path) -> Option<&'static str> {
+    match rustix::fs::statfs(dir).ok()?.f_type as u32 {
+        0x0102_1994 | 0x8584_58f6 => Some("a file system in memory, whose data are lost when the machine restarts"),
+        0x6969 | 0xff53_4d42 | 0xfe53_4d42 => Some("NFS or SMB, whose locks and syncs the store can't rely on"),
+        _ => None,
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn unsuitable_kind(_: &Path) -> Option<&'static str> {
+    None
+}

@@ -1,0 +1,84 @@
+//! File permissions: whether an account may use a file, and the advice for an operator if it may not.
+
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::Access;
+use rustix::process::{getegid, geteuid};
+
+use crate::escaping::shell_word;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Account {
+    pub uid: u32,
+    pub gid: u32,
+}
+
+impl Account {
+    /// `None` if the file belongs to root.
+    pub fn owning(file: &Metadata) -> Option<Self> {
+        let (uid, gid) = (file.uid(), file.gid());
+        (uid != 0).then_some(Self { uid, gid })
+    }
+
+    pub fn of_process() -> Self {
+        let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+        Self { uid, gid }
+    }
+
+    /// The system knows the rights of this process. Those of another account are read from the file's mode.
+    pub fn may(self, access: Access, path: &Path, file: &Metadata) -> bool {
+        if self.uid == geteuid().as_raw() {
+            return rustix::fs::access(path, access) != Err(rustix::io::Errno::ACCESS);
+        }
+        let granted = if file.uid() == self.uid {
+            file.mode() >> 6
+        } else if file.gid() == self.gid {
+            file.mode() >> 3
+        } else {
+            file.mode()
+        };
+        let bits = [(Access::READ_OK, 4), (Access::WRITE_OK, 2), (Access::EXEC_OK, 1)];
+        bits.iter()
+            .all(|(right, bit)| !access.contains(*right) || granted & bit != 0)
+    }
+
+    /// The first file at or below `path` that this account can't use. Plain files need `access`.
+    pub fn first_barred(self, path: &Path, access: Access) -> Option<(PathBuf, Metadata)> {
+        let file = fs::symlink_metadata(path).ok().filter(|file| !file.is_symlink())?;
+        if !self.may(if file.is_dir() { FOLDER } else { access }, path, &file) {
+            return Some((path.to_owned(), file));
+        }
+        let mut entries = fs::read_dir(path).ok()?.flatten();
+        entries.find_map(|entry| self.first_barred(&entry.path(), access))
+    }
+}
+
+pub const WRITTEN: Access = Access::READ_OK.union(Access::WRITE_OK);
+pub const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
+
+/// Whose a file is that this process may not read, and what to do; `None` if its folder is closed too.
+pub fn why_unreadable(path: &Path) -> Option<String> {
+    let (rights, uid) = (rights_of(&fs::metadata(path).ok()?), geteuid().as_raw());
+    let path = shell_word(&path.to_string_lossy());
+    Some(format!(
+        "it {rights}, and this is uid {uid}; if this account is to read it, run `sudo chown {uid} {path}`"
+    ))
+}
+
+/// The advice for a secret that root has just made in the folder of another account. The file is not handed over
+/// unasked, because that account may be a stranger.
+pub fn advice_for_secret(path: &Path) -> Option<String> {
+    let folder = fs::metadata(path.canonicalize().ok()?.parent()?).ok()?;
+    let uid = Account::owning(&folder).filter(|_| geteuid().is_root())?.uid;
+    let path = shell_word(&path.to_string_lossy());
+    Some(format!(
+        "only root can read {path}; if it is for the owner of its folder, run `sudo chown {uid} {path}`"
+    ))
+}
+
+pub fn rights_of(file: &Metadata) -> String {
+    let owner = Account::owning(file).map_or_else(|| "root".into(), |owner| format!("uid {}", owner.uid));
+    format!("belongs to {owner}, with mode {:04o}", file.mode() & 0o7777)
+}

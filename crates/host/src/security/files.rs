@@ -1,0 +1,193 @@
+//! Reading the files that secure a node: tokens, passwords, certificates and keys. Each stands by itself, so that one
+//! broken file holds up no change of another.
+
+use std::sync::Arc;
+
+use anyhow::{Context, ensure};
+use rustls::pki_types::ServerName;
+use torc_core::access::Secret;
+use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
+
+use crate::config::{Allow, Config, given};
+use crate::files::secrets;
+use crate::security::certificate::{self, ClientCertificate};
+use crate::tls::peers::Realm;
+use crate::tls::token::Token;
+use crate::tls::{self, pem};
+
+/// Whom a node takes for a peer, and what it shows to them.
+#[derive(Clone, Debug, Default)]
+pub struct PeerTrust {
+    of_tokens: Option<Arc<Realm>>,
+    of_files: Option<Arc<Realm>>,
+    /// Of the tokens, in the file's order.
+    pub fingerprints: Vec<String>,
+}
+
+/// What the files hold. Of a broken one, `peers` has what it held before, and the other fields have `None`.
+pub struct Files {
+    pub peers: PeerTrust,
+    pub passwords: Option<Vec<Secret>>,
+    pub certificate: Option<ClientCertificate>,
+    pub names: Vec<String>,
+    /// Each names its setting and its file.
+    pub errors: Vec<String>,
+}
+
+impl PeerTrust {
+    /// In the order in which a caller tries them.
+    pub fn realms(&self) -> impl Iterator<Item = &Arc<Realm>> {
+        self.of_tokens.iter().chain(&self.of_files)
+    }
+
+    pub fn named(&self, name: &ServerName<'_>) -> Option<&Arc<Realm>> {
+        self.realms().find(|realm| realm.name == *name)
+    }
+
+    /// When the certificate of `tls.peer_cert_file` expires, in seconds since 1970.
+    pub fn expiry(&self) -> Option<u64> {
+        self.of_files.as_ref()?.own.cert.first().and_then(tls::expiry)
+    }
+
+    /// What peers will find wrong with `tls.peer_cert_file` at this time, in seconds since 1970.
+    pub fn finding(&self, now: u64) -> Option<Finding> {
+        let own = self.of_files.as_ref()?.own.cert.first()?;
+        certificate::check_validity(own, "the certificate in `tls.peer_cert_file`", "peers", now)
+    }
+
+    /// True if this is one of the tokens. Whoever has that as a key could join the cluster.
+    pub fn has_token(&self, key: &Secret) -> bool {
+        Token::parse(key.expose()).is_ok_and(|token| self.fingerprints.contains(&token.fingerprint()))
+    }
+
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.realms().count() == other.realms().count()
+            && self.realms().zip(other.realms()).all(|(own, other)| own.is_like(other))
+    }
+
+    fn read_tokens(&mut self, config: &Config) -> anyhow::Result<()> {
+        let Some(path) = given(&config.token_file) else {
+            return Ok(());
+        };
+        let tokens = Token::read_all(path).with_context(|| format!("`token_file` ({})", path.display()))?;
+        let fingerprints: Vec<String> = tokens.iter().map(Token::fingerprint).collect();
+        if fingerprints != self.fingerprints {
+            let old = self
+                .of_tokens
+                .as_ref()
+                .filter(|_| fingerprints.first() == self.fingerprints.first());
+            self.of_tokens = Some(Realm::of_tokens(&tokens, old.map(|old| Arc::clone(&old.own)))?.into());
+            self.fingerprints = fingerprints;
+        }
+        Ok(())
+    }
+
+    fn read_certificates(&mut self, config: &Config) -> anyhow::Result<()> {
+        let tls = &config.tls;
+        if given(&tls.peer_cert_file).is_some() {
+            let new = Realm::of_files(
+                &tls.peer_name,
+                &tls.peer_ca_file,
+                &tls.peer_cert_file,
+                &tls.peer_key_file,
+            )?;
+            if !self.of_files.as_ref().is_some_and(|old| old.is_like(&new)) {
+                self.of_files = Some(new.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Files {
+    /// Reads all of them. It may block.
+    pub fn read(config: &Config, before: &PeerTrust) -> Self {
+        let mut peers = before.clone();
+        let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
+        let (passwords, certificate) = (read_passwords(config, &peers), read_certificate(config));
+        let errors = of_peers.iter().map(|read| read.as_ref().err());
+        let errors = errors.chain([passwords.as_ref().err(), certificate.as_ref().err()]);
+        Self {
+            errors: errors.flatten().map(|error| format!("{error:#}")).collect(),
+            peers,
+            passwords: passwords.ok(),
+            certificate: certificate.ok().flatten(),
+            names: certificate::names(config),
+        }
+    }
+
+    /// What is wrong with the files, and with the certificates in them.
+    pub fn findings(&self) -> Vec<Finding> {
+        let now = certificate::now_seconds();
+        let broken = self.errors.iter().map(|error| table::SECURITY_FILE_BROKEN.found(error));
+        let of_clients = self.certificate.iter().flat_map(|own| own.findings(&self.names, now));
+        broken.chain(of_clients).chain(self.peers.finding(now)).collect()
+    }
+
+    /// What an operator should know of a configuration that works.
+    pub fn warnings(config: &Config) -> Vec<String> {
+        let of_files = Self::read(config, &PeerTrust::default()).findings();
+        let of_certificates = of_files.into_iter().filter(|it| !it.is(&table::SECURITY_FILE_BROKEN));
+        let all = exposures(config)
+            .into_iter()
+            .chain(of_certificates)
+            .chain(exceptions(config));
+        all.map(|finding| finding.cause).collect()
+    }
+}
+
+/// The files of secrets that everybody can read.
+pub fn exposures(config: &Config) -> Vec<Finding> {
+    let files = [
+        &config.token_file,
+        &config.password_file,
+        &config.tls.key_file,
+        &config.tls.peer_key_file,
+        &config.backup.key_file,
+        &config.backup.credentials_file,
+    ];
+    let exposed = files.iter().filter_map(|path| secrets::exposure_warning(given(path)?));
+    exposed.map(|cause| table::SECRET_EXPOSED.found(cause)).collect()
+}
+
+/// The exceptions in `allow` that leave a node open.
+pub fn exceptions(config: &Config) -> Vec<Finding> {
+    let dangers = [
+        (Allow::PlainPeers, "whoever reaches the peer port can join the cluster"),
+        (
+            Allow::Anonymous,
+            "whoever reaches a client port can read and delete all data",
+        ),
+    ];
+    let allowed = dangers.into_iter().filter(|(exception, _)| config.allows(*exception));
+    let found = |(exception, danger): (Allow, &str)| {
+        let name = exception.name();
+        table::LEFT_OPEN
+            .found(format!("`allow` has {name}: {danger}"))
+            .about("exception", name)
+    };
+    allowed.map(found).collect()
+}
+
+fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<Secret>> {
+    let Some(path) = given(&config.password_file) else {
+        return Ok(Vec::new());
+    };
+    let keys = secrets::read_keys(path).with_context(|| format!("`password_file` ({})", path.display()))?;
+    ensure!(
+        !keys.iter().any(|key| peers.has_token(key)),
+        "`password_file` ({}) has the cluster's token, with which any client could join the cluster; make a password \
+         of its own",
+        path.display()
+    );
+    Ok(keys)
+}
+
+fn read_certificate(config: &Config) -> anyhow::Result<Option<ClientCertificate>> {
+    let Some(path) = given(&config.tls.cert_file) else {
+        return Ok(None);
+    };
+    let key = pem::certified_key(("tls.cert_file", path), ("tls.key_file", &config.tls.key_file))?;
+    ClientCertificate::own(key).map(Some)
+}

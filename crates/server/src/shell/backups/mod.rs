@@ -1,0 +1,160 @@
+//! A node's part in backups and restores: it begins those that are due, and does what `Job::duty` tells it.
+
+mod requests;
+mod tasks;
+mod worker_thread;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use torc_backup::{Worker, restore, save};
+use torc_core::cluster::backups::{Duty, Job, JobChange, JobKind, Schedule};
+use torc_core::cluster::{Cluster, Command};
+use torc_frontends::http::api::NewBackup;
+use torc_host::archive;
+
+use crate::shell::admin::decisions::PROPOSE_EVERY;
+use crate::shell::state::Shell;
+pub use requests::answer;
+
+/// The nodes need a moment to learn that a job has ended, and write until then.
+const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
+
+/// Runs as long as the node.
+pub async fn drive(shell: Rc<Shell>) {
+    let (mut rings, mut schedule) = (shell.common.rings(), Schedule::default());
+    while !shell.common.is_draining() {
+        let (cluster, now) = (cluster(&shell), shell.common.clock.time());
+        let is_due = cluster
+            .backups()
+            .is_due(shell.common.config.backup.every_ms(), now_ms(&shell));
+        let is_turn = schedule.is_turn(now, is_due, &cluster, shell.common.id, is_leading(&shell));
+        if !is_due {
+            shell.health.borrow_mut().why_no_backup = None;
+        }
+        if let Some(job) = &cluster.backups().job {
+            follow(&shell, job).await;
+            tidy(&shell, job).await;
+            tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
+            continue;
+        }
+        // The node's other groups may still elect their leaders.
+        let is_ready = || shell.engine.borrow().node().readiness().is_ok();
+        if is_turn
+            && is_ready()
+            && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await
+        {
+            schedule.on_failure(now);
+            let before = shell.health.borrow_mut().why_no_backup.replace(problem.message.clone());
+            if before.as_ref() != Some(&problem.message) {
+                tracing::warn!(why = problem.message, "the backup that is due can't begin");
+            }
+        }
+        drop(timeout(Duration::from_secs(1), rings.changed()).await);
+    }
+}
+
+/// Takes part in a job until it ends.
+async fn follow(shell: &Shell, begun: &Job) {
+    let settings = requests::fingerprint(shell).await.unwrap_or_else(|problem| {
+        tracing::warn!(why = problem.message, "this node takes no part in the job");
+        !begun.settings
+    });
+    let (mut rings, mut seen, mut seen_at) = (shell.common.rings(), Vec::new(), Instant::now());
+    while !shell.common.is_draining() {
+        rings.mark_unchanged();
+        let cluster = cluster(shell);
+        let Some(job) = running(&cluster, begun.number) else {
+            return;
+        };
+        let state = Vec::from_iter(job.tasks.iter().map(|task| (task.worker, task.result.is_some())));
+        if state != seen {
+            (seen, seen_at) = (state, Instant::now());
+        }
+        let (dead, idle_ms) = (
+            shell.engine.borrow().node().survey().dead,
+            seen_at.elapsed().as_millis() as u64,
+        );
+        let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
+        match job.duty(shell.common.id, settings, is_away, idle_ms, now_ms(shell)) {
+            Duty::Wait => {}
+            Duty::Propose(change) => propose(shell, job.number, change),
+            Duty::Work(task) => {
+                tasks::run(shell, &cluster, job.number, task).await;
+                continue;
+            }
+        }
+        drop(timeout(PROPOSE_EVERY, rings.changed()).await);
+    }
+}
+
+/// The end of a restore drops its hidden buckets. Its tables are in the pool, and one node gives them up.
+async fn tidy(shell: &Shell, job: &Job) {
+    let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
+    let has_failed =
+        |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
+    if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {
+        let (number, patience) = (job.number, archive::REQUEST_PATIENCE);
+        let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
+        if let Err(error) = worker_thread::run(shell, patience, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
+        }
+    }
+}
+
+/// One node deletes what a backup has written that failed or was cancelled. What it misses, the next backup deletes.
+async fn discard_files(shell: Rc<Shell>, number: u64) {
+    let cluster = cluster(&shell);
+    let Some((job, Some(_))) = cluster.backups().last(JobKind::Backup) else {
+        return;
+    };
+    if job.number == number && job.stage() > 0 && is_cleaner(&shell, job) {
+        sleep(UPLOADS_END_WITHIN).await;
+        let (folder, id) = (save::folder_of(&cluster), job.backup.clone());
+        let discard = async move |worker: &Worker| {
+            worker.archive.discard_unfinished(&folder, &id).await;
+            Ok(())
+        };
+        if let Err(error) = worker_thread::run(&shell, archive::REQUEST_PATIENCE, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the files of the failed backup take space until the next backup");
+        }
+    }
+}
+
+fn cluster(shell: &Shell) -> Arc<Cluster> {
+    Arc::clone(shell.common.ring().cluster())
+}
+
+fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
+    cluster.backups().job.as_ref().filter(|job| job.number == number)
+}
+
+fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
+    let (engine, own) = (shell.engine.borrow(), shell.common.id);
+    ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)
+}
+
+fn is_leading(shell: &Shell) -> bool {
+    shell.engine.borrow().node().group().is_leading()
+}
+
+fn now_ms(shell: &Shell) -> u64 {
+    shell.common.agreed_wall(shell.common.clock.now()).0
+}
+
+/// It may get lost.
+fn propose(shell: &Shell, number: u64, change: JobChange) {
+    if !shell.common.is_draining() {
+        shell.engine.borrow_mut().propose(Command::Job { number, change });
+    }
+}
+
+/// Proposes a change again and again.
+async fn insist(shell: &Shell, number: u64, change: JobChange) -> std::convert::Infallible {
+    loop {
+        propose(shell, number, change.clone());
+        sleep(PROPOSE_EVERY).await;
+    }
+}

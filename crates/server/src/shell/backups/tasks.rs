@@ -1,0 +1,252 @@
+//! Runs one task of a job, and tells the cluster group of its progress and its end.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+use torc_backup::restore::{self, Step};
+use torc_backup::{Error, Result, Worker, save, verify};
+use torc_core::cluster::backups::{Job, JobChange, JobKind, Progress, TEXT_BYTES_MAX};
+use torc_core::cluster::{Cluster, Command};
+use torc_core::model::bucket::POOL;
+use torc_frontends::http::{Code, Order, Problem};
+
+use super::{cluster, insist, now_ms, propose, running, worker_thread};
+use crate::shell::admin::decisions::{PROPOSE_EVERY, decide};
+use crate::shell::admin::{carry_out, users};
+use crate::shell::shared::Stage;
+use crate::shell::state::Shell;
+
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+
+/// The plan of a verification.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Verification {
+    pub manifest: String,
+    pub takes_plain: bool,
+    pub bytes_per_second: u64,
+}
+
+struct Task<'a> {
+    shell: &'a Shell,
+    job: &'a Job,
+    at: usize,
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// Returns once the task is no longer this node's to do.
+pub(super) async fn run(shell: &Shell, cluster: &Arc<Cluster>, number: u64, at: usize) {
+    let job = running(cluster, number).expect("its duty comes from it");
+    let progress = Arc::new(Mutex::new(Progress {
+        records_expected: job.tasks[at].progress.records_expected,
+        ..Progress::default()
+    }));
+    let task = Task {
+        shell,
+        job,
+        at,
+        progress,
+    };
+    let mut rings = shell.common.rings();
+    let is_own = |job: &Job| job.tasks[at].worker == Some(shell.common.id) && job.tasks[at].result.is_none();
+    tokio::select! {
+        biased;
+        () = shell.common.reached(Stage::Draining) => {}
+        () = async { drop(rings.wait_for(|ring| !running(ring.cluster(), number).is_some_and(is_own)).await) } => {}
+        () = task.work_and_tell(cluster) => {}
+    }
+}
+
+impl Task<'_> {
+    async fn work_and_tell(&self, cluster: &Arc<Cluster>) {
+        let (shell, number) = (self.shell, self.job.number);
+        let reports = async {
+            loop {
+                sleep(REPORT_EVERY).await;
+                propose(shell, number, self.report(None));
+            }
+        };
+        let result = tokio::select! {
+            result = self.work(cluster) => result,
+            never = reports => never,
+        };
+        let is_last = self.at + 1 == self.job.tasks.len();
+        let error = match result {
+            Ok(result) if !is_last => match insist(shell, number, self.report(Some(result))).await {},
+            other => other.err(),
+        };
+        propose(shell, number, self.report(None));
+        if matches!(error, Some(Error::Damaged { .. })) {
+            drop(self.decide(|_| JobChange::NeedFull).await);
+        }
+        let text = error.map(|error| format!("at node '{}': {error}", shell.common.config.name));
+        let end = JobChange::End {
+            worker: Some(shell.common.id),
+            error: text.map(|text| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()),
+            at_ms: now_ms(shell),
+        };
+        match insist(shell, number, end).await {}
+    }
+
+    fn report(&self, result: Option<Bytes>) -> JobChange {
+        JobChange::Report {
+            task: self.at as u32,
+            worker: self.shell.common.id,
+            progress: *self.progress.lock().unwrap_or_else(PoisonError::into_inner),
+            result,
+            at_ms: now_ms(self.shell),
+        }
+    }
+
+    async fn work(&self, cluster: &Arc<Cluster>) -> Result<Bytes> {
+        let (cluster, job, at, now_ms) = (Arc::clone(cluster), self.job.clone(), self.at, now_ms(self.shell));
+        match job.kind {
+            JobKind::Backup => {
+                let plan: save::Plan = self.plan()?;
+                let rate = plan.bytes_per_second;
+                return self
+                    .aside(rate, async move |worker| {
+                        plan.run(worker, &cluster, &job, at, now_ms).await
+                    })
+                    .await;
+            }
+            JobKind::Verification => {
+                let plan: Verification = self.plan()?;
+                let work = async move |worker: &Worker| {
+                    verify(
+                        worker,
+                        &worker.archive.manifest(&plan.manifest, plan.takes_plain).await?,
+                        false,
+                    )
+                    .await
+                };
+                self.aside(plan.bytes_per_second, work).await?;
+            }
+            JobKind::Restore => {
+                let plan: restore::Plan = self.plan()?;
+                match *plan.steps().get(at).ok_or_else(save::unknown_job)? {
+                    Step::Hide => self.hide(&plan).await?,
+                    Step::Publish => self.publish(plan).await?,
+                    step => {
+                        let rate = plan.bytes_per_second;
+                        self.aside(rate, async move |worker| {
+                            plan.load(worker, &cluster, job.number, step).await
+                        })
+                        .await?;
+                    }
+                }
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    async fn hide(&self, plan: &restore::Plan) -> Result<()> {
+        for settings in plan.settings() {
+            self.decide(move |cluster| restore::Plan::to_hide(cluster, settings.clone()))
+                .await?;
+        }
+        let plan = Arc::new(plan.clone());
+        let created = self.decide_command(move |cluster| plan.to_create_pool(cluster));
+        created.await.map_err(refused)
+    }
+
+    /// The cluster group changes no bucket's replication while that bucket moves.
+    async fn adjust_pool(&self, plan: &restore::Plan) -> Result<()> {
+        let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.patience());
+        let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);
+        while let Err(problem) = self.decide_command(make.clone()).await {
+            if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
+                return Err(Error::Refused(format!(
+                    "the tables lack their copies or groups, which `torc bucket set {POOL}` gives them: {}",
+                    problem.message
+                )));
+            }
+            sleep(REPORT_EVERY).await;
+        }
+        Ok(())
+    }
+
+    async fn publish(&self, plan: restore::Plan) -> Result<()> {
+        let (shell, number, (path, takes_plain)) =
+            (self.shell, self.job.number, (plan.manifest.clone(), plan.takes_plain));
+        let manifest = self.aside(0, async move |worker| worker.archive.manifest(&path, takes_plain).await);
+        let both = Arc::new((plan, manifest.await?));
+        let ((plan, manifest), shared) = (&*both, Arc::clone(&both));
+        self.decide(move |cluster| shared.0.to_publish(cluster, &shared.1))
+            .await?;
+        if plan.has_tables() {
+            self.aside(0, async move |worker| restore::install_tables(worker, number).await)
+                .await?;
+        }
+        if plan.is_all && manifest.events != cluster(shell).catalog().events() {
+            carry_out(shell, Order::SetEvents(manifest.events))
+                .await
+                .map_err(refused)?;
+        }
+        for change in plan.to_add_users(manifest, &cluster(shell))? {
+            users::make(shell, change).await.map_err(refused)?;
+        }
+        self.adjust_pool(plan).await
+    }
+
+    fn patience(&self) -> Duration {
+        Duration::from_secs(self.shell.common.config.backup.patience_seconds)
+    }
+
+    fn plan<T: DeserializeOwned>(&self) -> Result<T> {
+        serde_json::from_slice(&self.job.plan).map_err(|_| save::unknown_job())
+    }
+
+    async fn aside<T: Send + 'static>(
+        &self,
+        bytes_per_second: u64,
+        work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        worker_thread::run(
+            self.shell,
+            self.patience(),
+            bytes_per_second,
+            Arc::clone(&self.progress),
+            work,
+        )
+        .await
+    }
+
+    /// Has the group decide a change of the job that is safe to repeat.
+    async fn decide(&self, make: impl Fn(&Cluster) -> JobChange + Clone + Send + 'static) -> Result<()> {
+        let number = self.job.number;
+        let make = move |cluster: &Cluster| {
+            let change = make(cluster);
+            Some(Command::Job { number, change })
+        };
+        self.decide_command(make).await.map_err(refused)
+    }
+
+    /// The same for any command, unless none is needed. Making it may take seconds.
+    async fn decide_command(
+        &self,
+        make: impl Fn(&Cluster) -> Option<Command> + Clone + Send + 'static,
+    ) -> std::result::Result<(), Problem> {
+        loop {
+            let (cluster, make) = (cluster(self.shell), make.clone());
+            let command = tokio::task::spawn_blocking(move || make(&cluster)).await;
+            let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
+            let Some(command) = command.map_err(failed)? else {
+                return Ok(());
+            };
+            match decide(self.shell, command).await {
+                Err(problem) if matches!(problem.code, Code::RingChanged | Code::Unavailable) => {
+                    sleep(PROPOSE_EVERY).await
+                }
+                verdict => return verdict.map(drop),
+            }
+        }
+    }
+}
+
+fn refused(problem: Problem) -> Error {
+    Error::Refused(problem.message)
+}

@@ -1,0 +1,69 @@
+//! Runs work on the target on a thread of low priority, and hands its commands to the core.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use torc_backup::{Ask, Clock, Error, Result, Worker};
+use torc_core::cluster::backups::Progress;
+use torc_host::archive;
+
+use crate::shell::engine::bursts::TURN_INPUTS_MAX;
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::state::Shell;
+
+/// The work ends when this is dropped. It waits for the target and for buckets with `patience`.
+pub(super) async fn run<T: Send + 'static>(
+    shell: &Shell,
+    patience: Duration,
+    bytes_per_second: u64,
+    progress: Arc<Mutex<Progress>>,
+    work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (config, (asks, asked)) = (shell.common.config.backup.clone(), mpsc::unbounded_channel());
+    let (mut sender, result) = oneshot::channel();
+    let clock = Clock::new(super::now_ms(shell));
+    let on_thread = move || {
+        torc_store::give_way();
+        let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .thread_name("torc-backup")
+            .build()
+        else {
+            return;
+        };
+        let done = runtime.block_on(async {
+            let hangs = format!("{} gives no answer", config.to);
+            let opening = tokio::task::spawn_blocking(move || archive::open(&config, patience));
+            let Ok(Ok(archive)) = tokio::time::timeout(3 * patience, opening).await else {
+                return Err(Error::Target(hangs));
+            };
+            let mut worker = Worker::new(archive?, bytes_per_second, progress, asks);
+            worker.clock = clock;
+            tokio::select! {
+                done = work(&worker) => done,
+                () = sender.closed() => Err(Error::Refused("it was called off".into())),
+            }
+        });
+        drop(sender.send(done));
+        // A folder may hang.
+        runtime.shutdown_background();
+    };
+    let lost = || Error::Refused("the node has no thread for the task; see its log".into());
+    let thread = std::thread::Builder::new().name("torc-backup".into());
+    thread.spawn(on_thread).map_err(|_| lost())?;
+    forward(shell, asked).await;
+    result.await.map_err(|_| lost())?
+}
+
+/// Until the worker is gone.
+async fn forward(shell: &Shell, mut asked: mpsc::UnboundedReceiver<Ask>) {
+    let mut asks = Vec::new();
+    while asked.recv_many(&mut asks, TURN_INPUTS_MAX / 4).await > 0 {
+        shell.engine.borrow_mut().begin_turn();
+        for (command, sender) in asks.drain(..) {
+            shell.engine.borrow_mut().request(command, Waiter::Task(sender));
+        }
+        tokio::task::yield_now().await;
+    }
+}

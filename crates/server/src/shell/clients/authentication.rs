@@ -1,0 +1,141 @@
+//! Who is at the other end of one client connection, from its first byte on: a stranger with ten seconds to show a key,
+//! then a user for as long as that key and its grants last.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::task::{AbortHandle, spawn_local};
+use tokio::time::timeout;
+use torc_core::access::{Credential, Identity, Keyring, Rights};
+use torc_host::config::Allow;
+
+use crate::shell::clients::Client;
+use crate::shell::security::Security;
+use crate::shell::security::audit::Refusal;
+use crate::shell::security::insecure_clients::Connected;
+
+const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
+const STRANGERS_MAX: usize = 1_024;
+
+/// The part of a [`Client`] that says who it is.
+#[derive(Debug)]
+pub struct Caller {
+    identity: RefCell<Rc<Identity>>,
+    pub is_tls: Cell<bool>,
+    /// The task that closes the connection unless it shows a key.
+    stranger: RefCell<Option<AbortHandle>>,
+    /// The credential with which it was last served, and its entry among those that lack a key or TLS.
+    served: RefCell<Option<(Credential, Option<Connected>)>>,
+}
+
+impl Caller {
+    pub fn new(identity: Identity) -> Self {
+        Self {
+            identity: RefCell::new(Rc::new(identity)),
+            is_tls: Cell::new(false),
+            stranger: RefCell::default(),
+            served: RefCell::default(),
+        }
+    }
+
+    /// Who a Redis client is. An HTTP client says so in each request, so this is who it is without a key.
+    pub fn identity(&self) -> Rc<Identity> {
+        Rc::clone(&self.identity.borrow())
+    }
+
+    /// It has shown a key, or has gone: the limits on strangers no longer apply.
+    pub fn cease_to_be_stranger(&self) {
+        if let Some(task) = self.stranger.take() {
+            task.abort();
+        }
+    }
+
+    /// Acts on a change of the users.
+    ///
+    /// # Errors
+    /// Who it was: the connection must be closed.
+    pub fn follow(&self, keyring: &Keyring) -> Result<(), Rc<Identity>> {
+        let new = keyring.renew(&self.identity()).cloned();
+        let stays = new.is_some();
+        let old = self
+            .identity
+            .replace(Rc::new(new.unwrap_or(Identity::keyless(Rights::Stranger))));
+        if stays { Ok(()) } else { Err(old) }
+    }
+}
+
+fn is_of_this_machine(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+impl Security {
+    /// Gives a connection this identity. If that is a stranger's, its time begins, unless it runs already.
+    pub fn identify(&self, client: &Rc<Client>, identity: Identity) {
+        let caller = &client.caller;
+        let is_stranger = identity.rights == Rights::Stranger;
+        caller.identity.replace(Rc::new(identity));
+        if !is_stranger {
+            return caller.cease_to_be_stranger();
+        } else if caller.stranger.borrow().is_some() {
+            return;
+        }
+        // Half of the connections are always left for users.
+        let seats_max = (client.connections_max() / 2).clamp(1, STRANGERS_MAX);
+        let mut seat = self.strangers.seat(client.address().ip(), seats_max);
+        let client = Rc::clone(client);
+        let task = spawn_local(async move {
+            let _ = timeout(STRANGER_TIME_MAX, &mut seat.replaced).await;
+            drop(seat);
+            client.cut();
+        });
+        caller.stranger.replace(Some(task.abort_handle()));
+    }
+
+    /// Whose key this is. A wrong one is logged, but neither it nor the name that came with it, which may be a key.
+    pub fn authenticate(
+        &self,
+        client: &Client,
+        user: Option<&[u8]>,
+        key: &[u8],
+        action: impl FnOnce() -> String,
+    ) -> Option<Identity> {
+        let identity = self.owner_of_key(user, key);
+        if identity.is_none() {
+            let why = "the key is unknown or revoked, or belongs to another user than the one named";
+            self.audit
+                .refused(Refusal::WrongKey, &self.keyless, client.address(), &action(), why);
+        }
+        identity
+    }
+
+    /// True if the connection speaks plain text where this node takes none.
+    pub fn lacks_tls(&self, client: &Client) -> bool {
+        self.is_secured() && is_exposed(client) && !self.allows(Allow::PlainClients)
+    }
+
+    /// Notes that a connection is served as somebody, if it lacks a key or TLS.
+    pub fn note_served(&self, client: &Client, who: &Identity) {
+        let served = &mut *client.caller.served.borrow_mut();
+        if served
+            .as_ref()
+            .is_some_and(|(credential, _)| *credential == who.credential)
+        {
+            return;
+        }
+        let user = match who.rights {
+            Rights::Open | Rights::Stranger => return,
+            Rights::Anonymous => None,
+            Rights::Granted(_) => Some(who.user.clone()),
+        };
+        let is_lacking = user.is_none() || is_exposed(client);
+        let kind = (user, client.address().ip().to_canonical(), client.caller.is_tls.get());
+        *served = Some((who.credential, is_lacking.then(|| self.lacking.note(kind)).flatten()));
+    }
+}
+
+/// True if what it sends crosses a network unencrypted.
+fn is_exposed(client: &Client) -> bool {
+    !client.caller.is_tls.get() && !is_of_this_machine(client.address())
+}

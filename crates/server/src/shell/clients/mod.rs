@@ -1,0 +1,252 @@
+//! Client connections of all protocols: the connection limit, their assignment to shards, the client list, their memory
+//! budget and their timeouts. Nothing else bounds any of these.
+
+mod authentication;
+mod client;
+mod memory_budget;
+pub mod open_files;
+mod stream;
+pub mod timeouts;
+mod turns;
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use torc_core::base::id::NodeId;
+use torc_frontends::resp::{Channels, Shared};
+use torc_host::config::LimitsConfig;
+
+pub use client::{Client, Ending, State, read_bytes};
+pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share, Unverified};
+pub use open_files::{connections_max, raise_files_limit};
+pub use stream::Watched;
+pub use timeouts::{ROUND, Timeouts};
+pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
+
+/// The size of each node's range of client ids. Ranges differ because CLIENT LIST shows the clients of all nodes.
+const IDS_PER_NODE: u64 = 1_000_000_000_000;
+/// Nodes whose ids differ by this much share a range, which keeps client ids exact in a double.
+const ID_RANGES: u64 = 9_000;
+
+/// Connections that the admin socket takes beyond the limit, so that an operator gets in during a flood.
+const ADMINISTRATORS_ON_TOP: usize = 8;
+
+/// All client connections.
+#[derive(Debug)]
+pub struct Clients {
+    max: AtomicUsize,
+    /// The memory that all of them may hold.
+    pub memory_budget: MemoryBudget,
+    /// Their timeouts.
+    pub patience: Timeouts,
+    /// What they have subscribed to.
+    pub channels: Arc<Channels>,
+    /// All that Redis connections share.
+    pub shared: Arc<Shared>,
+    /// By shard, the subscribers that are behind and wait for their turn.
+    pub behind: Box<[Turns]>,
+    /// How many wait in a blocking command.
+    pub blocked: AtomicU64,
+    /// How many watch a bucket.
+    pub watchers: AtomicU64,
+    /// By this, Redis clients tell one start of a node from another.
+    pub run_id: String,
+    next_id: AtomicU64,
+    accepted: AtomicU64,
+    refused: AtomicU64,
+    /// Ended because they took too long, by the state in which they did.
+    timed_out: [AtomicU64; State::ALL.len()],
+    /// By shard.
+    open: Box<[AtomicUsize]>,
+    /// Redis clients by number, with their addresses and names.
+    redis: Mutex<BTreeMap<u64, (String, String)>>,
+    /// The users of those that have authenticated.
+    users: Mutex<BTreeMap<u64, Arc<str>>>,
+}
+
+/// An admitted connection. Dropping this frees its slot.
+#[derive(Debug)]
+pub struct Admitted {
+    clients: Arc<Clients>,
+    pub id: u64,
+    /// The shard that serves it.
+    pub shard: usize,
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.clients.open[self.shard].fetch_sub(1, Ordering::Relaxed);
+        if self.clients.names().remove(&self.id).is_some() {
+            self.clients.users().remove(&self.id);
+            self.clients.channels.roster.forget_client(self.id);
+        }
+    }
+}
+
+impl Clients {
+    /// Allows at most `max` connections on `shards` shards, of which there is at least one.
+    pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
+        let channels = Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize));
+        Self {
+            max: AtomicUsize::new(max),
+            memory_budget: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
+            patience: Timeouts::new(limits),
+            shared: Arc::new(Shared::new(Arc::clone(&channels))),
+            channels,
+            behind: (0..shards).map(|_| Turns::default()).collect(),
+            blocked: AtomicU64::new(0),
+            watchers: AtomicU64::new(0),
+            run_id: (0..5)
+                .map(|part| format!("{:08x}", RandomState::new().hash_one(part) as u32))
+                .collect(),
+            next_id: AtomicU64::new(1),
+            accepted: AtomicU64::new(0),
+            refused: AtomicU64::new(0),
+            timed_out: Default::default(),
+            open: (0..shards).map(|_| AtomicUsize::new(0)).collect(),
+            redis: Mutex::default(),
+            users: Mutex::default(),
+        }
+    }
+
+    /// The same, with client ids from this node's range.
+    pub fn of_node(self, node: NodeId) -> Self {
+        let range = u64::from(node.0.saturating_sub(1)) % ID_RANGES;
+        self.next_id.store(range * IDS_PER_NODE + 1, Ordering::Relaxed);
+        self
+    }
+
+    pub fn max(&self) -> usize {
+        self.max.load(Ordering::Relaxed)
+    }
+
+    /// Changes the connection limit. Open connections stay.
+    pub fn set_max(&self, max: usize) {
+        self.max.store(max, Ordering::Relaxed);
+    }
+
+    /// Gives a new connection an id and a shard; `None` if there are too many. Only one thread admits clients.
+    pub fn admit(self: &Arc<Self>) -> Option<Admitted> {
+        self.admit_to(self.least_busy(), self.max())
+    }
+
+    /// The same for a caller at the admin socket, which the first shard serves.
+    pub fn admit_administrator(self: &Arc<Self>) -> Option<Admitted> {
+        self.admit_to(0, self.max() + ADMINISTRATORS_ON_TOP)
+    }
+
+    fn admit_to(self: &Arc<Self>, shard: usize, open_max: usize) -> Option<Admitted> {
+        if self.open() >= open_max {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            return None;
+        }
+        self.accepted.fetch_add(1, Ordering::Relaxed);
+        self.open[shard].fetch_add(1, Ordering::Relaxed);
+        Some(Admitted {
+            clients: Arc::clone(self),
+            id: self.next_id.fetch_add(1, Ordering::Relaxed),
+            shard,
+        })
+    }
+
+    /// The shard with the fewest connections. The first, which runs the core, serves clients only if it is alone.
+    fn least_busy(&self) -> usize {
+        let first = usize::from(self.open.len() > 1);
+        (first..self.open.len())
+            .min_by_key(|&shard| self.open[shard].load(Ordering::Relaxed))
+            .unwrap_or(0)
+    }
+
+    /// A publisher waits until the subscribers that are behind have had their turn.
+    pub async fn let_subscribers_pass(&self) {
+        // Those that it has just woken get in line first.
+        tokio::task::yield_now().await;
+        for line in &self.behind {
+            line.let_pass().await;
+        }
+    }
+
+    /// Keeps a Redis client in the list, under this name.
+    pub fn add_redis(&self, id: u64, address: String, name: String) {
+        self.channels.roster.note_client(id, &address, &name);
+        self.names().insert(id, (address, name));
+    }
+
+    /// The Redis clients: number, address and name.
+    pub fn redis(&self) -> Vec<(u64, String, String)> {
+        self.names()
+            .iter()
+            .map(|(&id, (address, name))| (id, address.clone(), name.clone()))
+            .collect()
+    }
+
+    /// Open connections.
+    pub fn open(&self) -> usize {
+        self.open_by_shard().sum()
+    }
+
+    /// Open connections of each shard.
+    pub fn open_by_shard(&self) -> impl Iterator<Item = usize> + '_ {
+        self.open.iter().map(|open| open.load(Ordering::Relaxed))
+    }
+
+    /// Connections accepted and refused so far.
+    pub fn counts(&self) -> (u64, u64) {
+        (
+            self.accepted.load(Ordering::Relaxed),
+            self.refused.load(Ordering::Relaxed),
+        )
+    }
+
+    /// Counts a connection that timed out in this state.
+    pub fn time_out(&self, state: State) {
+        self.timed_out[state as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn timed_out(&self) -> impl Iterator<Item = (State, u64)> + '_ {
+        let counts = self.timed_out.iter().map(|count| count.load(Ordering::Relaxed));
+        State::ALL.into_iter().zip(counts)
+    }
+
+    /// The users of the Redis clients that have authenticated, by the clients' numbers.
+    pub fn users(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Arc<str>>> {
+        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (String, String)>> {
+        self.redis.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn clients(max: usize, shards: usize) -> Arc<Clients> {
+        Arc::new(Clients::new(max, shards, &LimitsConfig::default()))
+    }
+
+    #[test]
+    fn connections_are_spread_and_bounded() {
+        let clients = clients(4, 3);
+        let mut admitted: Vec<Admitted> = std::iter::from_fn(|| clients.admit()).collect();
+        assert_eq!(clients.open_by_shard().collect::<Vec<_>>(), [0, 2, 2]);
+        assert_eq!(clients.counts(), (4, 1));
+        // A closed connection frees a slot on its own shard.
+        let shard = admitted.remove(1).shard;
+        let next = clients.admit().expect("there is room for one");
+        assert_eq!(next.shard, shard);
+        assert!(
+            admitted.iter().all(|other| other.id != next.id),
+            "no number is used twice"
+        );
+    }
+
+    #[test]
+    fn a_single_shard_serves_all() {
+        let clients = clients(2, 1);
+        assert_eq!(clients.admit().map(|admitted| admitted.shard), Some(0));
+    }
+}

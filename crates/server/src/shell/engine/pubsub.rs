@@ -1,0 +1,203 @@
+//! The pub/sub delivery queue: messages from jobs and other nodes, on their way to this node's subscribers. Pattern
+//! matching may be slow and must not block the node's thread, so what exceeds a turn's work waits here, in order. A
+//! message that has waited through too much matching skips it, so subscribers of its channel don't wait for patterns
+//! indefinitely.
+//!
+//! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no
+//! backpressure, so a nearly full queue skips that wait: subscribers that can't keep up are closed, and the others lose
+//! nothing.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::Notify;
+
+use crate::shell::clients::{Clients, LEAD_BYTES_MAX};
+
+/// Steps of matching in one turn.
+const TURN_STEPS_MAX: usize = 1 << 20;
+/// Steps of matching that a message waits for: about a second.
+const WAITED_STEPS_MAX: usize = 1 << 28;
+/// The steps that a message counts for itself, and for each subscriber who gets it.
+const DELIVERY_STEPS: usize = 64;
+/// The bytes that a queued message counts beyond its own.
+const OVERHEAD: usize = 64;
+/// All that one job may publish fits. Further messages are dropped, as on a full link.
+const WAITING_BYTES_MAX: usize = 64 << 20;
+
+pub struct Published {
+    clients: Arc<Clients>,
+    steps: Cell<usize>,
+    /// What was delivered to subscribers that were behind, since the last wait for them.
+    lead_bytes: Cell<usize>,
+    /// All steps of matching so far.
+    matched: Cell<u64>,
+    /// Messages that not all patterns were tried on.
+    unmatched: Cell<u64>,
+    /// Messages dropped because the queue was full.
+    dropped: Cell<u64>,
+    waiting: RefCell<VecDeque<Waiting>>,
+    waiting_bytes: Cell<usize>,
+    wake: Notify,
+    crowded: Notify,
+}
+
+struct Waiting {
+    channel: Box<[u8]>,
+    message: Box<[u8]>,
+    /// The steps of matching when it came.
+    since: u64,
+}
+
+impl Published {
+    pub fn new(clients: Arc<Clients>) -> Self {
+        Self {
+            clients,
+            steps: Cell::new(0),
+            lead_bytes: Cell::new(0),
+            matched: Cell::new(0),
+            unmatched: Cell::new(0),
+            dropped: Cell::new(0),
+            waiting: RefCell::default(),
+            waiting_bytes: Cell::new(0),
+            wake: Notify::new(),
+            crowded: Notify::new(),
+        }
+    }
+
+    /// What waits here, and what subscribers have not read.
+    pub fn bytes(&self) -> usize {
+        self.waiting_bytes.get() + self.clients.channels.unread_bytes()
+    }
+
+    /// The node's thread begins a turn.
+    pub fn begin_turn(&self) {
+        self.steps.set(0);
+    }
+
+    /// Delivers a message now or later.
+    pub fn put(&self, channel: &Bytes, message: &Bytes) {
+        if self.waiting_bytes.get() == 0 && self.may_deliver() {
+            self.deliver(channel, message, WAITED_STEPS_MAX);
+        } else if self.waiting_bytes.get() < WAITING_BYTES_MAX {
+            self.waiting_bytes
+                .update(|bytes| bytes + OVERHEAD + channel.len() + message.len());
+            self.waiting.borrow_mut().push_back(Waiting {
+                channel: channel[..].into(),
+                message: message[..].into(),
+                since: self.matched.get(),
+            });
+            self.wake.notify_one();
+            if self.is_crowded() {
+                self.crowded.notify_waiters();
+            }
+        } else {
+            self.dropped.update(|before| before + 1);
+            if self.dropped.get().is_power_of_two() {
+                tracing::warn!(
+                    so_far = self.dropped.get(),
+                    "subscribers miss messages, because 64 MiB wait to be delivered; publish less, or use fewer \
+                     patterns"
+                );
+            }
+        }
+    }
+
+    /// Delivers what waits, for ever.
+    pub async fn go_on(self: Rc<Self>) {
+        loop {
+            self.wake.notified().await;
+            while self.waiting_bytes.get() > 0 {
+                if self.is_ahead() {
+                    tokio::select! {
+                        () = self.clients.let_subscribers_pass() => self.lead_bytes.set(0),
+                        () = self.crowded.notified() => {}
+                    }
+                } else {
+                    tokio::task::yield_now().await;
+                }
+                self.turn();
+            }
+        }
+    }
+
+    fn may_deliver(&self) -> bool {
+        self.steps.get() < TURN_STEPS_MAX && !self.is_ahead()
+    }
+
+    /// True if subscribers are to have their turn first.
+    fn is_ahead(&self) -> bool {
+        self.lead_bytes.get() >= LEAD_BYTES_MAX && !self.is_crowded()
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.waiting_bytes.get() > WAITING_BYTES_MAX / 2
+    }
+
+    fn turn(&self) {
+        self.begin_turn();
+        while self.may_deliver()
+            && let Some(Waiting {
+                channel,
+                message,
+                since,
+            }) = self.waiting.borrow_mut().pop_front()
+        {
+            self.waiting_bytes
+                .update(|bytes| bytes - OVERHEAD - channel.len() - message.len());
+            let waited = (self.matched.get() - since) as usize;
+            self.deliver(&channel, &message, WAITED_STEPS_MAX.saturating_sub(waited));
+        }
+    }
+
+    fn deliver(&self, channel: &[u8], message: &[u8], steps_max: usize) {
+        let mut left = steps_max;
+        let delivered = self.clients.channels.deliver_within(channel, message, &mut left);
+        self.lead_bytes.update(|before| before + delivered.lead_bytes);
+        let matched = steps_max - left;
+        self.unmatched.update(|before| before + u64::from(left == 0));
+        if left == 0 && self.unmatched.get().is_power_of_two() {
+            tracing::warn!(
+                so_far = self.unmatched.get(),
+                "subscribers of patterns miss messages, because matching can't keep up; use fewer or simpler patterns"
+            );
+        }
+        self.matched.update(|before| before + matched as u64);
+        self.steps
+            .update(|before| before + matched + DELIVERY_STEPS * (1 + delivered.visited));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::runtime::LocalRuntime;
+    use tokio::task::{spawn_local, yield_now};
+
+    use super::*;
+    use torc_host::config::LimitsConfig;
+
+    /// Scripts keep publishing while their messages wait for many subscribers. That must not cost other channels their
+    /// messages.
+    #[test]
+    fn no_message_is_dropped_because_subscribers_are_behind() {
+        LocalRuntime::new().expect("starts").block_on(async {
+            let clients = Arc::new(Clients::new(1, 1, &LimitsConfig::default()));
+            for _ in 0..1_000 {
+                let clients = Arc::clone(&clients);
+                spawn_local(async move { clients.behind[0].turn(usize::MAX).await });
+            }
+            let published = Rc::new(Published::new(clients));
+            published.lead_bytes.set(LEAD_BYTES_MAX);
+            spawn_local(Rc::clone(&published).go_on());
+            let message = Bytes::from(vec![0; 1 << 20]);
+            for _ in 0..100 {
+                published.put(&"channel".into(), &message);
+                yield_now().await;
+            }
+            assert_eq!(published.dropped.get(), 0);
+        });
+    }
+}

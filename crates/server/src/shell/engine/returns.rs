@@ -1,0 +1,64 @@
+//! The return path of outcomes from the node's thread to a shard on another thread.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torc_core::model::outcome::Outcome;
+
+use crate::shell::clients::{Clients, OWN_BYTES, Share, read_bytes};
+use crate::shell::system::queues::{Handover, Turn};
+
+/// An outcome for a slot.
+#[derive(Debug)]
+pub struct Told {
+    pub slot: u32,
+    pub outcome: Outcome,
+    /// A long outcome counts as client memory on its way. Otherwise the core would go on reading for a busy shard.
+    pub share: Option<Share>,
+}
+
+/// Outcomes on their way from the node's thread to a shard.
+#[derive(Debug)]
+pub struct Returns {
+    clients: Arc<Clients>,
+    turn: Turn<Told>,
+    /// The engine's number for each slot whose command blocks.
+    blocked: RefCell<BTreeMap<u32, u32>>,
+}
+
+impl Returns {
+    pub fn new(clients: Arc<Clients>) -> Self {
+        Self {
+            clients,
+            turn: Turn::default(),
+            blocked: RefCell::default(),
+        }
+    }
+
+    /// The command of a slot blocks, and has this number in the engine.
+    pub fn blocks_as(&self, slot: u32, number: u32) {
+        self.blocked.borrow_mut().insert(slot, number);
+    }
+
+    /// Leaves an outcome for a slot.
+    pub fn put(&self, slot: u32, outcome: Outcome) {
+        self.blocked.borrow_mut().remove(&slot);
+        let bytes = read_bytes(&outcome);
+        let share = (bytes > OWN_BYTES).then(|| Share::new(Arc::clone(&self.clients)));
+        if let Some(share) = &share {
+            share.holds_more(bytes);
+        }
+        self.turn.push(Told { slot, outcome, share });
+    }
+
+    /// Hands over the outcomes of each turn, for ever.
+    pub async fn hand_over(&self, to: &Handover<Told>) {
+        self.turn.hand_over(to).await;
+    }
+
+    /// Takes the engine's number of the blocking command in this slot, if that is still unanswered.
+    pub fn take_blocked(&self, slot: u32) -> Option<u32> {
+        self.blocked.borrow_mut().remove(&slot)
+    }
+}

@@ -1,0 +1,72 @@
+//! Slow requests: each gets a line in the log, and the last ones are kept for `GET /v1/slow`.
+
+use std::net::SocketAddr;
+
+use torc_core::base::id::{BucketId, ClientRequestId, RequestId};
+use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
+use torc_core::model::outcome::Outcome;
+use torc_frontends::http::api::SlowRequest;
+use torc_frontends::http::{percent_encode_into, rfc3339};
+use torc_frontends::requests::Verdict;
+use torc_frontends::resp::Scope;
+use torc_txn::Language;
+
+use crate::shell::engine::waiters::Waiting;
+use crate::shell::shared::Common;
+
+/// A request took longer than `slow_ms`.
+pub fn note(common: &Common, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
+    let (subject, client) = (&waiting.subject, waiting.waiter.client());
+    let verdict = Verdict::of(outcome, subject.language.unwrap_or(torc_redis::Redis::ID));
+    let (operation, outcome) = (waiting.operation.name(), verdict.name());
+    let bucket = subject.bucket.and_then(|bucket| name_of(common, bucket));
+    // A key that was refused for its length can be as long as a value.
+    let key = subject
+        .key
+        .as_deref()
+        .map(|key| &key[..key.len().min(PARTITION_KEY_BYTES_MAX)]);
+    tracing::warn!(
+        request = request.0,
+        request_id = subject.client_id.as_ref().map(ClientRequestId::as_str),
+        %client,
+        operation,
+        commands = subject.commands,
+        bucket = bucket.as_deref(),
+        key = key.map(String::from_utf8_lossy).as_deref(),
+        took_ms,
+        outcome,
+        "slow request"
+    );
+    common.slow.add(SlowRequest {
+        at: rfc3339(common.clock.now().wall),
+        took_ms,
+        operation: operation.into(),
+        outcome: Some(outcome.into()),
+        bucket,
+        key: key.map(|key| {
+            let mut encoded = String::new();
+            percent_encode_into(key, &mut encoded);
+            encoded
+        }),
+        client: client.to_string(),
+    });
+}
+
+/// A command was slow in total, though none of its parts may have been.
+pub fn note_in_parts(common: &Common, scope: &Scope, client: SocketAddr, took_ms: u64) {
+    let (operation, bucket) = (scope.command, name_of(common, scope.bucket));
+    tracing::warn!(%client, operation, bucket = bucket.as_deref(), took_ms, "slow request, in parts");
+    common.slow.add(SlowRequest {
+        at: rfc3339(common.clock.now().wall),
+        took_ms,
+        operation: operation.into(),
+        outcome: None,
+        bucket,
+        key: None,
+        client: client.to_string(),
+    });
+}
+
+fn name_of(common: &Common, bucket: BucketId) -> Option<String> {
+    Some(common.ring().catalog().bucket(bucket)?.name.to_string())
+}

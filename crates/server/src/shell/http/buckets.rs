@@ -1,0 +1,112 @@
+//! `GET /v1/buckets`, and `GET /v1/buckets/ddb.NAME`. The catalog knows the buckets; for tables the pool is asked.
+
+use std::rc::Rc;
+
+use serde::Deserialize;
+use torc_core::access::{Rights, TABLE_PREFIX};
+use torc_core::model::bucket::POOL_ID;
+use torc_core::model::outcome::Outcome;
+use torc_dynamodb::limits::ITEM_BYTES_MAX;
+use torc_dynamodb::{Response, TableNames, inventory};
+use torc_frontends::dynamodb::{failed, visible};
+use torc_frontends::http::api::BucketMode;
+use torc_frontends::http::{BucketView, BucketsView, Code, HttpReply, Problem};
+
+use crate::shell::clients::Client;
+use crate::shell::http::dynamodb::operations::outcome;
+use crate::shell::http::over_budget;
+use crate::shell::shards::Shard;
+
+/// Operators list buckets when something is down, so the pool may not keep them waiting.
+const POOL_WAIT_MS: u32 = 2_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inventory {
+    buckets: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    name: String,
+    mode: BucketMode,
+    items: Option<u64>,
+    bytes: Option<u64>,
+}
+
+pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpReply {
+    let mut all = BucketsView::of(shard.ring().catalog(), &shard.ring());
+    let (pool, visible) = (all.pool.clone(), visible(rights));
+    all.buckets.retain(|bucket| rights.may_see(&bucket.name));
+    all.pool.take_if(|pool| !rights.may_see(&pool.name));
+    if let Some(pool) = pool.filter(|_| visible.as_ref().is_none_or(|names| !names.is_empty())) {
+        match tables(shard, client, &pool, visible.as_deref()).await {
+            Ok(tables) => all.tables = Some(tables),
+            Err(why) => all.tables_error = Some(why),
+        }
+    }
+    let reply = HttpReply::document(&all);
+    if all.tables.is_none() || reply.body.len() <= client.may_hold() {
+        return reply;
+    }
+    shard.common.clients.memory_budget.refuse();
+    over_budget(false)
+}
+
+/// A table or a global index, which the caller may see.
+pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> HttpReply {
+    let ring = shard.ring();
+    // A job for a pool that was never used would create it.
+    let pool = ring.catalog().iter().find(|bucket| bucket.id == POOL_ID);
+    let pool = pool.map(|pool| BucketView::of(pool, &ring));
+    drop(ring);
+    let table = bucket
+        .strip_prefix(TABLE_PREFIX)
+        .and_then(|name| name.split('/').next());
+    let only = [TableNames {
+        text: table.unwrap_or_default().to_owned(),
+        is_prefix: false,
+    }];
+    let found = match pool {
+        Some(pool) => tables(shard, client, &pool, Some(&only)).await,
+        None => Ok(Vec::new()),
+    };
+    match found.map(|all| all.into_iter().find(|view| view.name == bucket)) {
+        Ok(Some(view)) => HttpReply::document(&view),
+        Ok(None) => {
+            let text = format!("no table or index is named '{bucket:.520}'; GET /v1/buckets lists those there are");
+            Problem::new(Code::NoSuchBucket, text).reply()
+        }
+        Err(why) => Problem::new(Code::Unavailable, why).reply(),
+    }
+}
+
+/// Each has the pool's copies and storage.
+async fn tables(
+    shard: &Shard,
+    client: &Rc<Client>,
+    pool: &BucketView,
+    visible: Option<&[TableNames]>,
+) -> Result<Vec<BucketView>, String> {
+    let response = match outcome(shard, client, &inventory(visible), Some(POOL_WAIT_MS)).await {
+        Ok(Outcome::Replies(replies, _)) => Response::of(&replies),
+        Ok(Outcome::Failed(failure)) => failed(&failure, false).into(),
+        Ok(_) => unreachable!("a call ends with replies or a failure"),
+        Err(error) => error.into(),
+    };
+    let Ok(Inventory { buckets }) = serde_json::from_slice(&response.body) else {
+        let error: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let why = error["message"].as_str().unwrap_or_default();
+        return Err(format!("DynamoDB's tables can't be listed. {why}"));
+    };
+    let view = |entry: Entry| BucketView {
+        name: entry.name,
+        mode: entry.mode,
+        items: entry.items,
+        bytes: entry.bytes,
+        value_bytes_max: ITEM_BYTES_MAX as u32,
+        ..pool.clone()
+    };
+    Ok(buckets.into_iter().map(view).collect())
+}

@@ -1,0 +1,160 @@
+//! Requests at the DynamoDB port. The connection, its limits and the reading of bodies are those of the HTTP port.
+
+mod guard;
+pub mod operations;
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{StatusCode, header};
+use http_body_util::Full;
+use hyper::body::{Body, Incoming};
+use torc_core::access::Rights;
+use torc_dynamodb::limits::REQUEST_BYTES_MAX;
+use torc_dynamodb::{Error, ErrorKind, Response};
+use torc_frontends::dynamodb as frontend;
+use torc_frontends::dynamodb::signature::Claim;
+use torc_frontends::dynamodb::{Asked, Refused};
+use torc_frontends::http::{HttpReply, refuse_foreign};
+use torc_host::http_response::respond;
+
+use crate::shell::clients::{Client, State};
+use crate::shell::http::body::{Unread, Why, read, refuse};
+use crate::shell::shards::Shard;
+use operations::Request;
+
+/// A response, and what is left of the body if the connection ends with it.
+struct Answer {
+    response: Response,
+    ending: Option<Ending>,
+}
+
+enum Ending {
+    Unread { rest: Incoming, is_begun: bool },
+    Read,
+}
+
+impl Answer {
+    fn unread(response: impl Into<Response>, rest: Incoming, is_begun: bool) -> Self {
+        Self {
+            response: response.into(),
+            ending: Some(Ending::Unread { rest, is_begun }),
+        }
+    }
+}
+
+pub(super) async fn answer(
+    shard: &Shard,
+    client: &Rc<Client>,
+    head: &Parts,
+    body: Incoming,
+) -> http::Response<Full<Bytes>> {
+    let (common, headers) = (&shard.common, &head.headers);
+    // A browser adds no signature by itself, so where all need one, a page can do only what its own key may.
+    let needs_key = common.security.keyless.rights == Rights::Stranger;
+    let is_open = needs_key || frontend::is_named(headers, &common.config.dynamodb.cors_origins);
+    let foreign = (!is_open).then(|| refuse_foreign(&head.method, headers, common.local_names.as_deref()));
+    let asked = frontend::asked(&head.method, head.uri.path(), headers);
+    let Answer { response, ending } = match (foreign.flatten(), asked) {
+        (Some(problem), _) => {
+            let text = format!("{}; `dynamodb.cors_origins` lets pages in", problem.message);
+            Answer::unread(with_status(Error::new(ErrorKind::AccessDenied, text), 403), body, false)
+        }
+        (None, Asked::Operation) => operation(shard, client, head, body).await,
+        (None, Asked::Nothing) => Answer::unread(with_status(Refused::NoSuchPath.into(), 404), body, false),
+        (None, Asked::Health) => probe(format!("healthy: {}", host(head)), body, needs_key),
+        (None, Asked::Preflight) => probe(String::new(), body, needs_key),
+    };
+    let mut reply = reply(response, || shard.random()).for_method(&head.method);
+    if is_open {
+        frontend::push_cors(headers, &mut reply.headers);
+        if asked == Asked::Preflight {
+            frontend::push_preflight(headers, &mut reply.headers);
+        }
+    }
+    match ending {
+        None => respond(reply),
+        Some(Ending::Unread { rest, is_begun }) => refuse(head, reply, rest, is_begun),
+        Some(Ending::Read) => {
+            (reply.headers).push((header::CONNECTION, header::HeaderValue::from_static("close")));
+            respond(reply)
+        }
+    }
+}
+
+/// A response with the headers that all have.
+pub fn reply(response: Response, random: impl FnMut() -> u64) -> HttpReply {
+    HttpReply {
+        status: StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+        headers: frontend::response_headers(&response.body, random),
+        body: response.body.into(),
+    }
+}
+
+fn with_status(error: Error, status: u16) -> Response {
+    Response { status, ..error.into() }
+}
+
+fn host(head: &Parts) -> &str {
+    (head.headers.get(header::HOST)).map_or("", |host| host.to_str().unwrap_or_default())
+}
+
+/// What even a stranger is told. Its connection is then closed, before its time is up.
+fn probe(text: String, rest: Incoming, is_stranger: bool) -> Answer {
+    let body = text.into_bytes();
+    let is_last = is_stranger || !rest.is_end_stream();
+    Answer {
+        response: Response { status: 200, body },
+        ending: is_last.then_some(Ending::Unread { rest, is_begun: false }),
+    }
+}
+
+async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Answer {
+    let (common, target) = (&shard.common, frontend::target(&head.headers));
+    let refused = |error: Error| {
+        let response = Response::from(error);
+        operations::count_refusal(shard, target, &response);
+        response
+    };
+    let signature = match guard::check(shard, client, head) {
+        Ok(signature) => signature,
+        Err(error) => return Answer::unread(refused(error), body, false),
+    };
+    let unverified = signature.as_ref().map(|_| common.clients.memory_budget.unverified());
+    let body = match read(client, body, REQUEST_BYTES_MAX, unverified.as_ref()).await {
+        Ok(body) => body,
+        Err(Unread { why, rest, is_begun }) => {
+            let why = match why {
+                Why::TooLarge => Refused::TooLarge,
+                Why::Late => Refused::Late,
+                Why::Lost(_) => Refused::Lost,
+                Why::NoMemory => {
+                    common.clients.memory_budget.refuse();
+                    Refused::NoMemory
+                }
+            };
+            return Answer::unread(refused(why.into()), rest, is_begun);
+        }
+    };
+    let verified = signature.map(|signature| guard::verify(&common.security, client, head, &signature, &body));
+    let verified = match verified.transpose() {
+        Ok(verified) => verified,
+        Err(error) => {
+            let (response, ending) = (refused(error), Some(Ending::Read));
+            return Answer { response, ending };
+        }
+    };
+    drop(unverified);
+    client.enter(State::Waiting);
+    let request = Request {
+        target,
+        headers: &head.headers,
+        claim: Claim::of(&head.headers),
+        host: host(head),
+        who: verified.as_ref().unwrap_or(&common.security.keyless),
+        audits_scans: false,
+    };
+    let response = operations::run(shard, client, &request, body).await;
+    Answer { response, ending: None }
+}

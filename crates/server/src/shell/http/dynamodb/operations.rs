@@ -1,0 +1,206 @@
+//! One DynamoDB operation of a known caller, from its body to its response. It comes from the DynamoDB port, or from
+//! `POST /v1/dynamodb/{operation}` at the HTTP port.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use http::HeaderMap;
+use torc_core::access::Identity;
+use torc_core::model::bucket::POOL_ID;
+use torc_core::model::command::Options;
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, Plan, Response, Result};
+use torc_frontends::dynamodb as frontend;
+use torc_frontends::dynamodb::signature::Claim;
+use torc_frontends::dynamodb::{Refused, Try, gzip};
+use torc_frontends::http::HttpReply;
+use torc_frontends::requests::{self, Verdict};
+use torc_frontends::resp::Ticket;
+use torc_host::config::{DYNAMODB_PORT, join_host, split_address};
+
+use crate::shell::clients::Client;
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::http::body::fits_budget;
+use crate::shell::security::audit::{Begun, Refusal};
+use crate::shell::shards::Shard;
+
+/// How long a read without `ConsistentRead` waits for the leader. Many programs expect to read their writes anyway.
+const LEADER_WAIT_MS: u32 = 250;
+/// How long a change of a table may take in a split pool, where it locks all groups in turn with other changes and with
+/// splits. The least patient SDKs wait 30 s for an answer.
+const TABLE_CHANGE_MS: u32 = 20_000;
+
+pub(super) struct Request<'a> {
+    /// As `X-Amz-Target` has it.
+    pub target: &'a str,
+    pub headers: &'a HeaderMap,
+    pub claim: Claim<'a>,
+    pub host: &'a str,
+    pub who: &'a Identity,
+    /// At the HTTP port a scan is a page of an export.
+    pub audits_scans: bool,
+}
+
+/// Answers at the HTTP port, which has checked the key.
+pub async fn of_route(
+    shard: &Shard,
+    client: &Rc<Client>,
+    headers: &HeaderMap,
+    who: &Identity,
+    operation: &str,
+    body: Bytes,
+) -> HttpReply {
+    let advertised = shard.common.config.advertised_to_clients();
+    let host = split_address(&advertised).map(|(host, base_port)| join_host(host, base_port + DYNAMODB_PORT));
+    // Each user has request tokens of its own, and no access key id has a slash.
+    let access_key = &format!("user/{}", who.user);
+    let request = Request {
+        target: &format!("DynamoDB_20120810.{operation}"),
+        headers,
+        claim: Claim {
+            access_key,
+            ..Claim::of(headers)
+        },
+        host: &host.unwrap_or_default(),
+        who,
+        audits_scans: true,
+    };
+    super::reply(run(shard, client, &request, body).await, || shard.random()).sandboxed()
+}
+
+pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
+    let (measures, began) = (&shard.common.dynamodb, shard.begin_turn().time);
+    let operation = match Operation::of_target(request.target) {
+        Ok(operation) => operation,
+        Err(error) => {
+            let response = error.into();
+            count_refusal(shard, request.target, &response);
+            return response;
+        }
+    };
+    let (response, needs) = match plan(shard, client, request, operation, body).await {
+        Ok(Plan::Call(call)) => (perform(shard, client, request, operation, &call).await, call.needs),
+        Ok(Plan::Answer(response)) => (response, Vec::new()),
+        Err(error) => (error.into(), Vec::new()),
+    };
+    measures.answered(operation.name, &needs, &response, began, shard.begin_turn().time);
+    (shard.common.requests()).add(requests::Operation::Call, Verdict::of_dynamodb(&response), 1);
+    response
+}
+
+/// Counts a request that was refused before its body was looked at.
+pub(super) fn count_refusal(shard: &Shard, target: &str, response: &Response) {
+    shard.common.dynamodb.refused(target, response);
+    (shard.common.requests()).add(requests::Operation::Other, Verdict::of_dynamodb(response), 1);
+}
+
+/// What is to be done, if the caller may.
+async fn plan(
+    shard: &Shard,
+    client: &Client,
+    request: &Request<'_>,
+    operation: Operation,
+    body: Bytes,
+) -> Result<Plan> {
+    let body = unpack(shard, client, request.headers, body).await?;
+    let (settings, Claim { access_key, region }) = (&shard.common.config.dynamodb, request.claim);
+    let attempt = Try::of(request.headers).filter(|_| settings.retry_once);
+    let visible = frontend::visible(&request.who.rights);
+    let caller = Caller {
+        access_key,
+        region,
+        host: request.host,
+        attempt: attempt.map(|it| Attempt::new(access_key, it.invocation_id, operation.name, &body, it.number)),
+        is_lenient: settings.lenient,
+        visible: visible.as_deref(),
+    };
+    let plan = operation.plan(&body, &caller)?;
+    let needs: &[Need] = match &plan {
+        Plan::Call(call) => &call.needs,
+        Plan::Answer(_) => &[],
+    };
+    if let Err(denied) = frontend::permit(&request.who.rights, needs) {
+        let (audit, action) = (&shard.common.security.audit, frontend::action(operation.name, needs));
+        let why = denied.to_string();
+        audit.refused(Refusal::of(&denied), request.who, client.address(), &action, &why);
+        return Err(frontend::forbidden(&request.who.user, operation.name, &denied));
+    }
+    Ok(plan)
+}
+
+async fn unpack(shard: &Shard, client: &Client, headers: &HeaderMap, body: Bytes) -> Result<Bytes> {
+    let Some(bytes) = gzip::unpacked_bytes(headers, &body)? else {
+        return Ok(body);
+    };
+    if !fits_budget(client, body.len() + bytes, None).await {
+        shard.common.clients.memory_budget.refuse();
+        return Err(Refused::NoMemory.into());
+    }
+    client.holds(body.len() + bytes);
+    let unpacked = tokio::task::spawn_blocking(move || gzip::unpack(&body, bytes)).await;
+    Ok(unpacked.map_err(|_| Refused::Lost)??.into())
+}
+
+async fn perform(
+    shard: &Shard,
+    client: &Rc<Client>,
+    request: &Request<'_>,
+    operation: Operation,
+    call: &Call,
+) -> Response {
+    let manages = call.needs.iter().any(|need| need.access == Access::Manage);
+    let is_audited = manages || (request.audits_scans && operation.name == "Scan");
+    let mut audited = (is_audited && shard.common.security.is_secured()).then(|| {
+        let action = frontend::action(operation.name, &call.needs);
+        Begun::new(request.who, client.address(), action)
+    });
+    let may_write = call.job.may_write();
+    let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
+    client.holds(call.job.as_bytes().len());
+    let is_split = || (shard.ring().catalog().bucket(POOL_ID)).is_some_and(|pool| pool.groups > 0);
+    let timeout_ms = (manages && may_write && is_split()).then_some(TABLE_CHANGE_MS);
+    let response = match outcome(shard, client, call, timeout_ms).await {
+        Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),
+        Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry).into(),
+        Ok(_) => unreachable!("a call ends with replies or a failure"),
+        Err(error) => error.into(),
+    };
+    if let Some(audited) = &mut audited {
+        audited.status = Some(response.status);
+    }
+    if response.body.len() <= client.may_hold() {
+        return response;
+    }
+    shard.common.clients.memory_budget.refuse();
+    let certainty = if may_write {
+        Certainty::Unknown
+    } else {
+        Certainty::NotApplied
+    };
+    let cause = Cause::NoMemory;
+    frontend::failed(&Failure { cause, certainty }, false).into()
+}
+
+/// Asks the leader. A read that may be stale turns to this node's own records if the leader is silent, which
+/// serve for as long as they do for any stale read.
+pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call, timeout_ms: Option<u32>) -> Result<Outcome> {
+    let ask = async |stale, timeout_ms| -> Result<Outcome> {
+        let options = Options {
+            stale,
+            timeout_ms,
+            ..Options::default()
+        };
+        let command = frontend::command(shard.ring().catalog(), call.job.clone(), options)?;
+        shard.begin_turn();
+        // A connection has one request at a time: its number says nothing.
+        shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
+        Ok(client.outcome().await)
+    };
+    if call.may_be_stale && !shard.common.config.dynamodb.stale_reads {
+        match ask(false, Some(LEADER_WAIT_MS)).await? {
+            Outcome::Failed(failure) if frontend::is_leader_silent(&failure) => {}
+            outcome => return Ok(outcome),
+        }
+    }
+    ask(call.may_be_stale, timeout_ms).await
+}

@@ -1,0 +1,104 @@
+//! What a secured node does with an HTTP request before it reads the body: it asks for TLS, a key and a grant.
+
+use http::Method;
+use http::request::Parts;
+use torc_core::access::{Credential, Grant, Identity, KeyId, Rights};
+use torc_frontends::http as frontend;
+use torc_frontends::http::{Admitted, Code, Credentials, Problem};
+use torc_host::config::Allow;
+
+use crate::shell::clients::Client;
+use crate::shell::security::audit::Refusal;
+use crate::shell::shared::Common;
+
+/// A request that may go on.
+pub struct Passed {
+    pub who: Identity,
+    pub is_audited: bool,
+    /// It is one of the few that a stranger may make. Its connection is closed after it, before its time is up.
+    pub is_last: bool,
+}
+
+/// The request as the audit log names it. Somebody may have put a key into its query, or in place of a key's id.
+pub fn action(head: &Parts) -> String {
+    let path = head.uri.path();
+    match path
+        .split_once("/keys/")
+        .filter(|(user, id)| user.starts_with("/v1/users/") && KeyId::parse(id).is_none())
+    {
+        Some((user, _)) => format!("{} {user}/keys/…", head.method),
+        None => format!("{} {path}", head.method),
+    }
+}
+
+/// # Errors
+/// 401 or 403. The refusal is in the audit log.
+pub fn check(common: &Common, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {
+    let (security, stranger) = (&common.security, Identity::keyless(Rights::Stranger));
+    let refused = |refusal, who: &Identity, problem: Problem| {
+        (security.audit).refused(refusal, who, client.address(), &action(head), &problem.message);
+        problem
+    };
+    let is_public = target == "/metrics"
+        && matches!(head.method, Method::GET | Method::HEAD)
+        && common.config.allows(Allow::PublicMetrics);
+    let lacks_tls = security.lacks_tls(client);
+    // A key that has crossed the network in the clear is not even looked at.
+    let who = match lacks_tls {
+        true => stranger.clone(),
+        false => identify(common, client, head)?,
+    };
+    let is_stranger = who.rights == Rights::Stranger;
+    if is_stranger && is_public {
+        return Ok(Passed {
+            who: Identity::keyless(Rights::Granted([Grant::Monitor].into())),
+            is_audited: false,
+            is_last: true,
+        });
+    }
+    let admitted = frontend::admit(&head.method, target, &who.rights).map_err(|problem| match problem.code {
+        _ if lacks_tls => {
+            let text = "this node takes only TLS from other machines: use https:// on the same port, with the \
+                certificate that `torc tls ca` prints. If you have sent a key, replace it";
+            refused(Refusal::PlainText, &stranger, Problem::new(Code::TlsRequired, text))
+        }
+        Code::Unauthenticated => refused(Refusal::NoKey, &who, problem),
+        _ => refused(Refusal::Forbidden, &who, problem),
+    })?;
+    if !is_stranger {
+        client.caller.cease_to_be_stranger();
+    }
+    if admitted != Admitted::Probe && !is_public {
+        security.note_served(client, &who);
+    }
+    Ok(Passed {
+        who,
+        is_audited: admitted == Admitted::Audited,
+        is_last: is_stranger,
+    })
+}
+
+fn identify(common: &Common, client: &Client, head: &Parts) -> Result<Identity, Problem> {
+    let (security, keyless) = (&common.security, client.caller.identity());
+    if matches!(keyless.credential, Credential::Account(_)) {
+        return Ok(Identity::clone(&keyless));
+    }
+    let credentials = frontend::credentials(&head.headers).inspect_err(|problem| {
+        (security.audit).refused(
+            Refusal::WrongKey,
+            &keyless,
+            client.address(),
+            &action(head),
+            &problem.message,
+        );
+    })?;
+    let Some(Credentials { user, key }) = credentials else {
+        return Ok(Identity::clone(&keyless));
+    };
+    let user = user.as_ref().map(|user| user.expose());
+    security.authenticate(client, user, key.expose(), || action(head)).ok_or_else(|| {
+        let text = "the key is wrong: it is unknown or revoked, or belongs to another user than the one named; `torc \
+            user key add` makes a new one";
+        Problem::new(Code::Unauthenticated, text)
+    })
+}

@@ -1,0 +1,346 @@
+//! HTTP connections: hyper reads and writes, the frontend parses and renders, the engine runs the commands. The
+//! HTTP port and the DynamoDB port differ only in how a request is answered.
+
+mod body;
+mod buckets;
+mod dynamodb;
+mod guard;
+mod watch;
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::rc::Rc;
+use std::task::Poll;
+
+use bytes::{Bytes, BytesMut};
+use http::header::{CONNECTION, HeaderValue};
+use http::request::Parts;
+use http::{Request, Response};
+use http_body_util::{Either, Full, StreamBody};
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use torc_console::pages::{self, Host};
+use torc_core::access::{Identity, Rights};
+use torc_core::model::outcome::{Cause, Certainty, Failure};
+use torc_frontends::dynamodb::Refused;
+use torc_frontends::http as frontend;
+use torc_frontends::http::watch::Watch;
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
+use torc_frontends::requests::{Operation, Verdict};
+use torc_frontends::resp::Ticket;
+use torc_host::http_response::respond;
+use torc_redis::Redis;
+use torc_txn::Language;
+
+use crate::shell::clients::{Client, Ending, State, Watched};
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::net::ports::Protocol;
+use crate::shell::net::stream::Stream;
+use crate::shell::security::audit::{Begun, Refusal};
+use crate::shell::shards::Shard;
+use crate::shell::system::random;
+use body::{Unread, Why, read, refuse};
+
+/// What hyper reads at once; a head can't be longer. Every connection may hold as much.
+const READ_BYTES_MAX: usize = 32 << 10;
+/// When a client that was refused for lack of memory should retry, in milliseconds.
+const RETRY_AFTER_MS: u32 = 100;
+
+/// Serves an HTTP client until its connection ends.
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, protocol: Protocol) {
+    let service = service_fn(|request| {
+        let (shard, client) = (Rc::clone(shard), Rc::clone(client));
+        async move { Ok::<_, Infallible>(answer(&shard, &client, request, protocol).await) }
+    });
+    let connection = http1::Builder::new()
+        // `Client` enforces the timeouts.
+        .header_read_timeout(None)
+        // A client may shut its sending side and still wait for its answers.
+        .half_close(true)
+        .max_headers(64)
+        .max_buf_size(READ_BYTES_MAX)
+        .serve_connection(TokioIo::new(Watched::new(stream, Rc::clone(client))), service);
+    let mut connection = std::pin::pin!(connection);
+    let ended = std::future::poll_fn(|context| {
+        client.turn(context, |context| {
+            if client.ending() == Ending::Answered {
+                connection.as_mut().graceful_shutdown();
+            }
+            let polled = connection.as_mut().poll(context);
+            let must_end = match client.ending() {
+                Ending::Never => false,
+                // A node that stops does not wait for the rest of a request.
+                Ending::Answered => client.state() == State::Sending && shard.common.is_draining(),
+                // It has been told by now.
+                Ending::Late => true,
+            };
+            if polled.is_pending() && must_end {
+                return Poll::Ready(Ok(()));
+            }
+            polled
+        })
+    });
+    if let Err(error) = ended.await {
+        tracing::debug!(%error, "a client's connection ended");
+    }
+}
+
+/// Refuses a client over the connection limit.
+pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
+    use tokio::io::AsyncWriteExt;
+    let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at \
+        another node";
+    let busy = Problem {
+        retry_after_ms: Some(1_000),
+        ..Problem::new(Code::Busy, text)
+    };
+    let HttpReply { status, headers, body } = match protocol {
+        Protocol::DynamoDb => {
+            let error = torc_dynamodb::Error::from(Refused::TooManyConnections);
+            dynamodb::reply(error.into(), random::seed)
+        }
+        Protocol::Http | Protocol::Resp | Protocol::Memcached => busy.reply(),
+    };
+    let mut answer = BytesMut::new();
+    let length = body.len();
+    answer.extend_from_slice(
+        format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n").as_bytes(),
+    );
+    for (name, value) in &headers {
+        for part in [name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"] {
+            answer.extend_from_slice(part);
+        }
+    }
+    answer.extend_from_slice(b"\r\n");
+    answer.extend_from_slice(&body);
+    drop(stream.write_all(&answer).await);
+}
+
+async fn answer(
+    shard: &Rc<Shard>,
+    client: &Rc<Client>,
+    request: Request<Incoming>,
+    protocol: Protocol,
+) -> Response<Either<Full<Bytes>, StreamBody<watch::Events>>> {
+    // Its first bytes may have come while the client still read the answer before.
+    client.enter(State::Sending);
+    let (head, body) = request.into_parts();
+    let mut response = match protocol {
+        // Boxed, or every connection of the HTTP port would keep the memory for it.
+        Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &head, body)).await,
+        Protocol::Http | Protocol::Resp | Protocol::Memcached => answer_api(shard, client, &head, body).await,
+    };
+    if let Some(wanted) = response.extensions_mut().remove::<Watch>() {
+        match Box::pin(watch::open(shard, client, wanted)).await {
+            Ok(events) => {
+                shard.common.requests().add(Operation::Call, Verdict::Done, 1);
+                return response.map(|_| Either::Right(StreamBody::new(events)));
+            }
+            Err(problem) => response = respond(counted_refusal(shard, &head, problem.reply())),
+        }
+        // The connection has the watch's key by now.
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    client.holds(response.body().size_hint().lower() as usize);
+    client.enter(State::Reading);
+    response.map(Either::Left)
+}
+
+async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+    let local_names = shard.common.local_names.as_deref();
+    match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
+        Some(problem) => refuse(head, problem.reply().for_method(&head.method), body, false),
+        None if shard.common.config.console
+            && let Some(file) = pages::answer(&head.method, head.uri.path(), Host::Node) =>
+        {
+            // The files hold no data and need no key. A stranger's connection ends after one, as after a probe.
+            if shard.common.security.is_secured() || !body.is_end_stream() {
+                return refuse(head, file, body, false);
+            }
+            respond(file)
+        }
+        None if shard.common.security.is_secured() => answer_guarded(shard, client, head, body).await,
+        None => answer_own(shard, client, head, body, &shard.common.security.keyless, None).await,
+    }
+}
+
+fn target_of(head: &Parts) -> &str {
+    head.uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str)
+}
+
+/// At a secured node, a body is read only once key and grant are checked.
+async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+    let passed = match guard::check(&shard.common, client, head, target_of(head)) {
+        Ok(passed) => passed,
+        Err(problem) => {
+            let reply = counted_refusal(shard, head, problem.reply());
+            return refuse(head, reply.for_method(&head.method), body, false);
+        }
+    };
+    if passed.is_last {
+        // Its body, if it has one, is never held.
+        let (reply, _) = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
+        return refuse(head, reply, body, false);
+    }
+    let mut audited = (passed.is_audited).then(|| Begun::new(&passed.who, client.address(), guard::action(head)));
+    let response = answer_own(shard, client, head, body, &passed.who, audited.as_mut()).await;
+    if let Some(audited) = &mut audited {
+        audited.status = Some(response.status().as_u16());
+    }
+    response
+}
+
+async fn answer_own(
+    shard: &Shard,
+    client: &Rc<Client>,
+    head: &Parts,
+    body: Incoming,
+    who: &Identity,
+    audited: Option<&mut Begun<'_>>,
+) -> Response<Full<Bytes>> {
+    let target = target_of(head);
+    let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
+    let length = body.size_hint().exact();
+    let Unread { why, rest, is_begun } = match read(client, body, limit, None).await {
+        Ok(body) => {
+            client.enter(State::Waiting);
+            let (reply, watch) = reply(shard, client, head, body, who, audited).await;
+            let mut response = respond(frontend::with_warning(reply, target, &head.headers));
+            if let Some(watch) = watch {
+                response.extensions_mut().insert(watch);
+            }
+            return response;
+        }
+        Err(unread) => unread,
+    };
+    let reply = match why {
+        Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
+        Why::NoMemory => {
+            shard.common.clients.memory_budget.refuse();
+            busy(
+                "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a \
+                 moment",
+            )
+        }
+        Why::Late => {
+            let text = "the request took too long to arrive (limits.transfer_seconds_max); send less at once, or raise \
+                the limit";
+            Problem::bad_request(text).reply()
+        }
+        Why::Lost(error) => Problem::bad_request(format!("the body could not be read: {error}")).reply(),
+    };
+    refuse(head, counted_refusal(shard, head, reply), rest, is_begun)
+}
+
+/// Counts the answer to a request that has not become a command, if it is about data.
+fn counted_refusal(shard: &Shard, head: &Parts, reply: HttpReply) -> HttpReply {
+    if frontend::is_about_data(&head.method, head.uri.path()) {
+        (shard.common.requests()).add(Operation::Other, Verdict::of_http(&reply), 1);
+    }
+    reply
+}
+
+/// With the watch whose events are to be its body.
+async fn reply(
+    shard: &Shard,
+    client: &Rc<Client>,
+    head: &Parts,
+    body: Bytes,
+    who: &Identity,
+    audited: Option<&mut Begun<'_>>,
+) -> (HttpReply, Option<Watch>) {
+    let now = shard.common.agreed_wall(shard.begin_turn());
+    let (ring, security) = (shard.ring(), &shard.common.security);
+    let (catalog, seals) = (ring.catalog(), &shard.common.seals);
+    // A body can take a minute to arrive, and the key may have been revoked meanwhile.
+    let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
+    let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
+    let reply = match frontend::route(
+        &head.method,
+        target_of(head),
+        &head.headers,
+        body,
+        catalog,
+        seals,
+        now,
+        rights,
+    ) {
+        Route::Answer(reply) => counted_refusal(shard, head, reply),
+        Route::Watch(watch) => {
+            // So the connection is closed when the key or one of its grants is revoked.
+            security.identify(client, who.clone());
+            return (Watch::head(), Some(watch));
+        }
+        Route::DynamoDb(operation, body) => {
+            Box::pin(dynamodb::operations::of_route(
+                shard,
+                client,
+                &head.headers,
+                who,
+                &operation,
+                body,
+            ))
+            .await
+        }
+        Route::Buckets => Box::pin(buckets::list(shard, client, rights))
+            .await
+            .for_method(&head.method),
+        Route::Table(name) => Box::pin(buckets::show_table(shard, client, &name))
+            .await
+            .for_method(&head.method),
+        Route::Node(request) => {
+            match (&request, audited) {
+                (NodeRequest::Security(request), Some(audited)) => audited.action += &request.details(),
+                (NodeRequest::Backup(request), Some(audited)) => audited.action += &request.details(),
+                _ => {}
+            }
+            shard.document(request, &head.method, rights).await
+        }
+        Route::Command(Planned { command, rendering }) => {
+            if let Some(problem) = rendering.forbidden() {
+                let action = guard::action(head);
+                (security.audit).refused(Refusal::Forbidden, who, client.address(), &action, &problem.message);
+            }
+            let (may_change, operation) = (command.may_write(), Operation::of(&command));
+            // A connection has one request at a time: its number says nothing.
+            shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
+            let outcome = client.outcome().await;
+            // A batch is answered with 200, whatever became of its operations.
+            let of_parts = match operation {
+                Operation::Batch => Verdict::of(&outcome, Redis::ID),
+                _ => Verdict::Done,
+            };
+            let mut reply = rendering.reply(outcome, &*shard.ring());
+            if reply.body.len() > client.may_hold() {
+                shard.common.clients.memory_budget.refuse();
+                reply = over_budget(may_change);
+            }
+            (shard.common.requests()).add(operation, Verdict::of_http(&reply).max(of_parts), 1);
+            reply
+        }
+    };
+    (reply, None)
+}
+
+/// The reply that replaces a long one that exceeds the memory budget.
+fn over_budget(may_have_changed: bool) -> HttpReply {
+    if may_have_changed {
+        let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and \
+            the answer is long";
+        let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
+        return Problem::from(Failure { cause, certainty }).reply();
+    }
+    Problem::from(Failure::refused(Cause::NoMemory)).reply()
+}
+
+fn busy(text: &str) -> HttpReply {
+    let busy = Problem {
+        retry_after_ms: Some(RETRY_AFTER_MS),
+        ..Problem::new(Code::Busy, text)
+    };
+    busy.reply()
+}

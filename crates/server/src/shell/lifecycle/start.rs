@@ -1,0 +1,209 @@
+//! Start-up: opens the ports and the store, finds the node's cluster, builds the core and starts all tasks. It then
+//! waits for the node's end, and runs the shutdown.
+
+use std::cell::RefCell;
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Context;
+use tokio::runtime::LocalRuntime;
+use tokio::signal::unix::{SignalKind, signal};
+use torc_core::base::random::Random;
+use torc_core::cluster::ring::Ring;
+use torc_core::metadata;
+use torc_core::node::Node;
+use torc_core::protocol::effect::Outbox;
+use torc_host::config::flags::Rebuild;
+use torc_host::config::{Config, HTTP_PORT, RESP_PORT};
+use torc_store::Opened;
+
+use crate::logging::Log;
+use crate::shell::engine::completions::Completions;
+use crate::shell::engine::{Engine, bursts, subscriptions};
+use crate::shell::health;
+use crate::shell::health::readiness;
+use crate::shell::lifecycle::open_store;
+use crate::shell::lifecycle::stop;
+use crate::shell::links::Links;
+use crate::shell::listeners::shard_threads::Shards;
+use crate::shell::net::ports::Ports;
+use crate::shell::peers::{self, Membership};
+use crate::shell::security::Security;
+use crate::shell::shared::{Common, StartFacts};
+use crate::shell::state::Shell;
+use crate::shell::state::relays::Relays;
+use crate::shell::system::clock::Clock;
+#[cfg(target_os = "linux")]
+use crate::shell::system::huge_pages;
+use crate::shell::system::random::seed;
+use crate::shell::system::{allocator, signals, systemd};
+use crate::shell::{admin, autoscaler, backups, clients, listeners, metrics};
+
+/// Runs a node until it is told to stop: by SIGTERM or SIGINT, or by the end of its standard input if it is to end with
+/// the process that started it.
+///
+/// # Errors
+/// Why it can't start, in one line that says what to do.
+pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
+    let runtime = LocalRuntime::new().context("cannot start the runtime")?;
+    runtime.block_on(run(config, log, ends_with_parent, rebuild))
+}
+
+async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
+    let mut stop = signals::Stop::listen(ends_with_parent)?;
+    clients::raise_files_limit();
+    allocator::tune(config.memory_max.0);
+    tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
+    let security = Security::start(&config)?;
+    // Bind first: a port that is in use must not cost an actor epoch.
+    let mut ports = Ports::bind(&config)?;
+    let completions = Arc::new(Completions::default());
+    let mut opened = open_store::open(&config, &completions, rebuild)?;
+    open_store::hide_store(&config);
+    ports.clients.open_admin_socket(&config)?;
+    systemd::started();
+    if let Some((id, cluster)) = metadata::known(&opened.boot) {
+        if let Some(departure) = peers::resume(&config, id, &cluster)? {
+            return stop::tell_departure(departure, &config);
+        }
+    } else {
+        autoscaler::start_founders(&config);
+        match peers::enter(&config, &security, &ports, opened, &completions, &mut stop).await? {
+            Some(entered) => opened = entered,
+            None => return Ok(ExitCode::SUCCESS),
+        }
+    }
+    let shell = assemble(config, security, opened, &ports)?;
+    spawn(&shell, async move |shell| completions.deliver(&shell.engine).await);
+    serve_until_stopped(&shell, ports, stop).await
+}
+
+/// Builds the core from a store that knows its cluster, and everything that drives it.
+fn assemble(
+    config: Config,
+    security: Arc<Security>,
+    Opened { store, boot }: Opened,
+    ports: &Ports,
+) -> anyhow::Result<Rc<Shell>> {
+    let clock = Clock::new(config.clock.offset_ms);
+    let mut out = Outbox::new();
+    let redis = torc_redis::Redis {
+        interpreter: Some(Rc::new(torc_scripts::Lua::default())),
+    };
+    let languages = torc_txn::Languages::from(redis).with(torc_dynamodb::DynamoDb);
+    let mut node = Node::new(seed(), boot, languages, clock.now(), &mut out);
+    let ring = Arc::clone(node.ring());
+    node.set_admission(config.admission());
+    node.set_group_bytes_max(config.group_bytes_max.0);
+    node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));
+    tracing::info!(
+        node = config.name,
+        incarnation = node.incarnation(),
+        dir = %config.dir.display(),
+        "the node starts"
+    );
+    warn_about_copies(&ring);
+    if let Some(warning) = config.redis_warning(ring.catalog()) {
+        tracing::warn!("{warning}");
+    }
+    let join_warning = (ring.members().len() == 1).then(|| config.join_warning()).flatten();
+    if let Some(warning) = &join_warning {
+        tracing::warn!("{warning}");
+    }
+    if config.secret.is_empty() && ring.cluster().access().is_none_or(|access| access.secret().is_none()) {
+        tracing::info!(
+            "`secret` is not set: clients can make their own contexts, which are judged by their bounds alone"
+        );
+    }
+    let links = Links::new(config.limits.peer_queue_bytes_max.0 as usize, seed());
+    let facts = StartFacts {
+        connections_max: clients::connections_max(&config, ring.members().len(), None)?,
+        is_local: ports.clients.are_local(),
+    };
+    let common = Arc::new(Common::new(node.id(), config, security, ring, clock, facts));
+    let engine = Engine::new(node, store, links, &common, out);
+    Ok(Rc::new(Shell {
+        common,
+        engine: RefCell::new(engine),
+        faults: RefCell::default(),
+        health: RefCell::default(),
+        history: RefCell::default(),
+        scaling: RefCell::default(),
+        join_warning,
+        turned_away: RefCell::default(),
+        relays: Relays::new(seed()),
+    }))
+}
+
+async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: signals::Stop) -> anyhow::Result<ExitCode> {
+    let Ports { peers, mut clients } = ports;
+    let config = &shell.common.config;
+    let [dynamodb, memcached] = listeners::open_later_ports(shell, &mut clients);
+    let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
+    tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
+    spawn(shell, async |shell| {
+        subscriptions::tell_peers(&shell.engine, &shell.common).await
+    });
+    spawn(shell, async |shell| {
+        bursts::end_each(&shell.engine, shell.common.clock).await
+    });
+    #[cfg(target_os = "linux")]
+    tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
+    tokio::task::spawn_local(metrics::stats::record(Rc::clone(shell)));
+    admin::start(shell);
+    tokio::task::spawn_local(backups::drive(Rc::clone(shell)));
+    tokio::task::spawn_local(autoscaler::drive(Rc::clone(shell)));
+    health::start(shell);
+    let membership = Membership::start(shell, peers);
+    let accepting = tokio::task::spawn_local(listeners::accept_clients(Rc::clone(shell), Rc::clone(&shards), clients));
+    tracing::info!(
+        http = config.address(HTTP_PORT),
+        redis = config.address(RESP_PORT),
+        dynamodb,
+        memcached,
+        shards = config.shards(),
+        "the node serves"
+    );
+    tokio::task::spawn_local(readiness::log_when_ready(Rc::clone(shell)));
+    tokio::task::spawn_local(readiness::show_readiness(Rc::clone(shell)));
+    let (reason, time_max) = tokio::select! {
+        asked = stop.asked() => asked,
+        () = membership.ended() => ("it is no member any more", signals::DRAIN_TIME_MAX),
+    };
+    tracing::info!(reason, "the node stops");
+    systemd::stopping();
+    let began = Instant::now();
+    stop::send_clients_away(shell, time_max).await;
+    accepting.abort();
+    stop::drain(shell, &shards, time_max.saturating_sub(began.elapsed())).await;
+    let code = stop::finish(shell, &shards);
+    membership
+        .departure()
+        .map_or(Ok(code), |departure| stop::tell_departure(departure, config))
+}
+
+/// Starts a task on the node's thread that borrows parts of the shell.
+fn spawn(shell: &Rc<Shell>, task: impl AsyncFnOnce(&Shell) + 'static) {
+    let shell = Rc::clone(shell);
+    tokio::task::spawn_local(async move { task(&shell).await });
+}
+
+/// Warns if there are fewer nodes than replicas: there is then only one replica per node, which surprises people.
+fn warn_about_copies(ring: &Ring) {
+    if ring.members().len() == 1 {
+        return tracing::info!("this node is alone, so each record has one copy until others join");
+    }
+    for bucket in ring.catalog().iter() {
+        let copies = ring.copies(bucket.id);
+        if copies < bucket.n {
+            tracing::warn!(
+                bucket = %bucket.name,
+                wanted = bucket.n,
+                copies,
+                "fewer nodes than copies: each record has as many copies as there are nodes"
+            );
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Graceful shutdown: triggered by a signal or by the exit of the parent process, it drains the node and marks the stop
+//! as clean.
+
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use torc_core::node::Node;
+use torc_host::config::Config;
+use torc_host::data_dir::departure::Departure;
+
+use crate::shell::listeners::shard_threads::Shards;
+use crate::shell::shared::Stage;
+use crate::shell::state::Shell;
+
+const DRAIN_POLL: Duration = Duration::from_millis(5);
+/// How long commands may still arrive after the peers have acknowledged that this node is stopping: the more urgent
+/// acknowledgement overtakes those sent earlier.
+const LEAVE_TIME: Duration = Duration::from_millis(100);
+
+/// How long Sentinel clients get to move to the next primary. Some of them don't resend a command whose connection was
+/// closed.
+const MOVE_TIME: Duration = Duration::from_millis(500);
+
+/// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its
+/// groups over first, so that they move once, to the next leader.
+pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
+    let common = &shell.common;
+    let engine = || shell.engine.borrow_mut();
+    let is_followed = common.config.redis_cluster || common.clients.channels.roster.has_sentinel_clients();
+    if !(is_followed && common.discovery().sends_clients_here() && engine().links.is_any_connected()) {
+        return engine().withdraw();
+    }
+    engine().leave();
+    wait_while(Instant::now() + time_max / 10, || {
+        has_a_group_to_hand_over(engine().node())
+    })
+    .await;
+    tokio::time::sleep(LEAVE_TIME.min(time_max / 20)).await;
+    engine().withdraw();
+    tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
+}
+
+/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. At most one more
+/// pipeline is read from a client, or those that ask on and on would keep the node from ending. Each step has a part of
+/// the time: what the other nodes wait for leaves, however slow a client or one of them is.
+pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
+    let clients = &shell.common.clients;
+    shell.common.enter(Stage::Draining);
+    let began = Instant::now();
+    let [others_know, clients_go, commits_end, connections_end] =
+        [2, 6, 8, 10].map(|tenths| began + time_max * tenths / 10);
+    let engine = || shell.engine.borrow_mut();
+    engine().leave();
+    if engine().links.is_any_connected() {
+        // A command that comes meanwhile is refused, so that another replica runs it.
+        wait_while(others_know, || !engine().node().is_known_to_leave()).await;
+        wait_while(others_know, || has_a_group_to_hand_over(engine().node())).await;
+        tokio::time::sleep(LEAVE_TIME).await;
+    }
+    // Those whose client has gone are finished too.
+    wait_while(clients_go, || {
+        let is_busy = clients.open() > 0 || shards.in_flight() > 0 || engine().requests_in_flight() > 0;
+        is_busy || engine().node().admission().forwarded > 0
+    })
+    .await;
+    engine().stop_hearing();
+    wait_while(commits_end, || engine().node().holds_up_stop()).await;
+    // What the others wait for is on its way by now.
+    engine().links.finish();
+    wait_while(connections_end, || engine().links.is_any_connected()).await;
+}
+
+/// True if the node leads a consistent bucket whose other voters can go on without it.
+fn has_a_group_to_hand_over(node: &Node) -> bool {
+    node.groups().iter().any(|group| {
+        let successors = group
+            .voters
+            .iter()
+            .filter(|voter| **voter != node.id() && node.is_reachable(**voter));
+        group.leader == Some(node.id()) && successors.count() * 2 > group.voters.len()
+    })
+}
+
+async fn wait_while(until: Instant, mut is_busy: impl FnMut() -> bool) {
+    while is_busy() && Instant::now() < until {
+        tokio::time::sleep(DRAIN_POLL).await;
+    }
+}
+
+/// Ends the core and the shards, and closes the store.
+pub fn finish(shell: &Rc<Shell>, shards: &Shards) -> ExitCode {
+    shell.common.enter(Stage::Over);
+    shards.join();
+    // Nothing steps the core from here on: this thread runs nothing else.
+    match shell.engine.borrow_mut().stop() {
+        Ok(Some(_)) => {
+            tracing::info!("stopped cleanly");
+            ExitCode::SUCCESS
+        }
+        Ok(None) => {
+            tracing::warn!("stopped with work in flight: the next start is like one after a crash");
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            tracing::error!(%error, "the store did not close cleanly");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Records in the data directory that the node is no member any more, and tells the operator.
+///
+/// # Errors
+/// The node was removed: why it ends, and what to do.
+pub fn tell_departure(departure: Departure, config: &Config) -> anyhow::Result<ExitCode> {
+    if let Err(error) = departure.record(&config.dir) {
+        tracing::warn!(%error, "cannot note in the data directory that this node is no member");
+    }
+    let Config { name, cluster, .. } = config;
+    let remedy = format!(
+        "to join as a new member, empty {} and start the node with --join",
+        config.dir.display()
+    );
+    match departure {
+        Departure::Left => {
+            crate::logging::last_words(format!(
+                "torc: node '{name}' has left cluster '{cluster}' and was removed from its members; {remedy}"
+            ));
+            Ok(ExitCode::SUCCESS)
+        }
+        Departure::Removed => anyhow::bail!(
+            "node '{name}' was removed from cluster '{cluster}': its data are out of date and could bring back \
+             what was deleted; {remedy}"
+        ),
+    }
+}

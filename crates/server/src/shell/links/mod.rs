@@ -1,0 +1,462 @@
+//! Peer links: which peers are connected, their send queues with backpressure, and injected network faults.
+
+pub mod outgoing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use smallvec::SmallVec;
+use torc_core::base::id::{NodeId, OpId};
+use torc_core::base::random::Random;
+use torc_core::base::time::Time;
+use torc_core::cluster::{Cluster, LinkSecurity};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::protocol::message::{Envelope, ForwardReply, Message, Urgency};
+use torc_core::protocol::wire::encode_frame;
+
+use outgoing::Outgoing;
+
+/// A reply to a read counts as long from this size: Torc is tuned for values under 10 KB.
+const LONG_ANSWER_BYTES: usize = 16 << 10;
+/// Reads of one peer that wait until earlier answers have left: as many as it ever has in flight.
+const POSTPONED_MAX: usize = 16_384;
+/// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old
+/// still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
+const POSTPONED_MS_MAX: u64 = 1_000;
+/// Outcomes of forwarded commands up to this size are always queued, like acknowledgements.
+const SHORT_OUTCOME_BYTES: usize = 1 << 10;
+
+/// A consistent bucket's message counts as large from this size.
+const LARGE_FRAME_BYTES: usize = 4 << 20;
+
+/// The longest buffer that is kept for encoding the next message.
+const SCRATCH_BYTES_MAX: usize = 4 << 20;
+
+/// Faults between nodes, for tests.
+#[derive(Clone, Debug, Default)]
+pub struct LinkFaults {
+    /// Peers whose messages are dropped.
+    pub cut: BTreeSet<NodeId>,
+    /// Only those that this node sends.
+    pub one_way: bool,
+    /// The share of sent messages that is lost, 0 to 1.
+    pub drop: f64,
+    /// Sent messages are held back for a time between these, in milliseconds.
+    pub delay_ms: Option<(u64, u64)>,
+}
+
+/// What is counted of a peer's connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LinkStats {
+    /// Connections made.
+    pub connections: u64,
+    /// Messages queued.
+    pub messages: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// Messages that found no connection.
+    pub unsent: u64,
+    /// Connections given up because the peer took too little.
+    pub overflows: u64,
+    /// Messages that found too long a queue: whoever waits for them is told `busy`.
+    pub refused: u64,
+    /// Reads of the peer that were answered later, because earlier answers had not left.
+    pub postponed: u64,
+}
+
+#[derive(Debug, Default)]
+struct Link {
+    outgoing: Option<Rc<Outgoing>>,
+    /// Of the current connection.
+    security: Option<LinkSecurity>,
+    /// The log has said that secrets are withheld from this connection.
+    has_warned: bool,
+    stats: LinkStats,
+}
+
+/// The connections to all peers.
+#[derive(Debug)]
+pub struct Links {
+    links: BTreeMap<NodeId, Link>,
+    queue_bytes_max: usize,
+    /// What all queues may hold together.
+    shared_bytes_max: usize,
+    /// Connections whose writers may sleep while messages wait.
+    gathered: Vec<Rc<Outgoing>>,
+    scratch: BytesMut,
+    faults: LinkFaults,
+    random: Random,
+    /// The node is shutting down: it receives nothing more and accepts no new connection.
+    is_ending: bool,
+}
+
+impl Links {
+    /// No peers yet. More than `queue_bytes_max` unsent bytes end a connection; what clients cause is
+    /// refused before.
+    pub fn new(queue_bytes_max: usize, seed: u64) -> Self {
+        Self {
+            links: BTreeMap::new(),
+            queue_bytes_max,
+            shared_bytes_max: usize::MAX,
+            gathered: Vec::new(),
+            scratch: BytesMut::new(),
+            faults: LinkFaults::default(),
+            random: Random::new(seed),
+            is_ending: false,
+        }
+    }
+
+    /// Sets the limit for all queues together.
+    pub fn share(&mut self, bytes_max: usize) {
+        self.shared_bytes_max = bytes_max;
+    }
+
+    pub fn queued_bytes(&self) -> usize {
+        self.stats().map(|(.., queued)| queued).sum()
+    }
+
+    /// How far client traffic may fill a peer's queue. While all queues together are over their limit, each gets only
+    /// an equal share, so stalled peers leave memory for the others.
+    fn usable_bytes(&self, node: NodeId) -> usize {
+        let usable = self.queue_bytes_max.min(self.shared_bytes_max);
+        let part = self.shared_bytes_max / self.links.len().max(1);
+        let outgoing = self.links.get(&node).and_then(|link| link.outgoing.as_ref());
+        let is_long = outgoing.is_some_and(|outgoing| outgoing.len() > part / 8);
+        if is_long && self.queued_bytes() > self.shared_bytes_max / 4 * 3 {
+            usable.min(part)
+        } else {
+            usable
+        }
+    }
+
+    /// These are the peers from now on. Connections to others end once what is queued for them has left.
+    pub fn set_peers(&mut self, peers: impl Iterator<Item = NodeId>) {
+        let mut former = std::mem::take(&mut self.links);
+        self.links = peers.map(|id| (id, former.remove(&id).unwrap_or_default())).collect();
+        let connections = former.into_values().filter_map(|link| link.outgoing);
+        connections.for_each(|outgoing| outgoing.finish());
+    }
+
+    /// True if there is a connection to this peer.
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        self.links.get(&node).is_some_and(|link| link.outgoing.is_some())
+    }
+
+    /// True if an injected fault drops this node's messages to that one.
+    pub fn is_cut(&self, node: NodeId) -> bool {
+        self.faults.cut.contains(&node)
+    }
+
+    /// A connection came up; one that was there is closed. Returns what to write on the new one, and whether an old one
+    /// was replaced; `None` if the node is no member, or this node ends.
+    pub fn connect(&mut self, node: NodeId) -> Option<(Rc<Outgoing>, bool)> {
+        let link = self.links.get_mut(&node).filter(|_| !self.is_ending)?;
+        let outgoing = Rc::new(Outgoing::default());
+        let replaced = link.outgoing.replace(Rc::clone(&outgoing));
+        if let Some(old) = &replaced {
+            old.give_up();
+        }
+        (link.security, link.has_warned) = (None, false);
+        link.stats.connections += 1;
+        Some((outgoing, replaced.is_some()))
+    }
+
+    /// Notes what the handshake of a peer's new connection has shown.
+    pub fn set_security(&mut self, node: NodeId, security: LinkSecurity) {
+        if let Some(link) = self.links.get_mut(&node) {
+            link.security = Some(security);
+        }
+    }
+
+    /// How the connection to a peer is protected; `None` if there is none.
+    pub fn security(&self, node: NodeId) -> Option<LinkSecurity> {
+        self.links.get(&node)?.security.filter(|_| self.is_connected(node))
+    }
+
+    /// A connection ended. True if it was the current one, so that the peer is now unreachable.
+    pub fn disconnect(&mut self, node: NodeId, outgoing: &Rc<Outgoing>) -> bool {
+        let Some(link) = self.links.get_mut(&node) else {
+            return false;
+        };
+        let is_current = link
+            .outgoing
+            .as_ref()
+            .is_some_and(|current| Rc::ptr_eq(current, outgoing));
+        if is_current {
+            link.outgoing = None;
+        }
+        is_current
+    }
+
+    /// Gives up a peer's connection, if there is one, so that it is made anew.
+    pub fn renew(&mut self, node: NodeId) {
+        if let Some(outgoing) = self.links.get(&node).and_then(|link| link.outgoing.as_ref()) {
+            outgoing.give_up();
+        }
+    }
+
+    /// Stops receiving from all peers. Returns the connected ones, whose queued messages are still sent.
+    pub fn stop_hearing(&mut self) -> Vec<NodeId> {
+        self.is_ending = true;
+        let connected = self.links.iter().filter(|link| link.1.outgoing.is_some());
+        connected.map(|link| *link.0).collect()
+    }
+
+    /// Every connection ends once what is queued for it has been written and read.
+    pub fn finish(&mut self) {
+        let connections = self.links.values().filter_map(|link| link.outgoing.as_ref());
+        connections.for_each(|outgoing| outgoing.finish());
+    }
+
+    /// True if there is a connection to anybody.
+    pub fn is_any_connected(&self) -> bool {
+        self.links.values().any(|link| link.outgoing.is_some())
+    }
+
+    /// The same as [`Self::send`], but a message with secrets of the cluster is dropped where a link is not fit for it.
+    #[must_use]
+    pub fn send_guarded(&mut self, to: &[NodeId], envelope: &Envelope, cluster: &Cluster) -> SmallVec<[NodeId; 3]> {
+        if !envelope.message.has_secrets(cluster) {
+            return self.send(to, envelope);
+        }
+        let mut fit = Vec::new();
+        for node in to {
+            let Some(link) = self.links.get_mut(node) else { continue };
+            if link.security.is_some_and(LinkSecurity::is_fit_for_secrets) {
+                fit.push(*node);
+            } else if link.outgoing.is_some() && !std::mem::replace(&mut link.has_warned, true) {
+                tracing::warn!(
+                    peer = cluster.member(*node).map(|member| &*member.name),
+                    "the cluster's secrets are withheld from a peer that takes plain links, so it learns of no further \
+                     decision; give it the `token_file`, remove `plain_peers` from its `allow`, and restart it"
+                );
+            }
+        }
+        self.send(&fit, envelope)
+    }
+
+    /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all
+    /// if it is too long for a frame.
+    #[must_use]
+    pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<[NodeId; 3]> {
+        let mut refused = SmallVec::new();
+        self.scratch.clear();
+        if let Err(error) = encode_frame(envelope, &mut self.scratch) {
+            tracing::error!(%error, "a message could not be sent");
+            return SmallVec::from_slice(to);
+        }
+        let urgency = envelope.message.urgency();
+        for node in to {
+            if self.is_lost(*node) {
+                continue;
+            }
+            let bytes_max = bytes_max(&envelope.message, self.scratch.len(), self.usable_bytes(*node));
+            let Some(link) = self.links.get_mut(node) else { continue };
+            // One that was given up is still there until its task has noticed.
+            let Some(outgoing) = link.outgoing.as_ref().filter(|outgoing| !outgoing.is_given_up()) else {
+                link.stats.unsent += 1;
+                continue;
+            };
+            // One message alone is always taken, or what is larger than the bound could never be sent. One large job,
+            // entry or reply is not counted at all: the queue of a busy node is never empty.
+            let queued = outgoing.len() - outgoing.large_bytes();
+            let is_large = matches!(envelope.message, Message::Consistent(_))
+                && self.scratch.len() > LARGE_FRAME_BYTES
+                && outgoing.large_bytes() == 0;
+            let added = if is_large { 0 } else { self.scratch.len() };
+            if outgoing.len() > 0 && bytes_max.is_some_and(|bytes_max| queued + added > bytes_max) {
+                link.stats.refused += 1;
+                refused.push(*node);
+                continue;
+            }
+            if outgoing.len() == 0 {
+                self.gathered.push(Rc::clone(outgoing));
+            }
+            link.stats.messages += 1;
+            link.stats.bytes += self.scratch.len() as u64;
+            if let Some((least, most)) = self.faults.delay_ms {
+                let delay = Duration::from_millis(least + self.random.below(most.saturating_sub(least) + 1));
+                outgoing.push_after(delay, self.scratch.clone(), urgency);
+            } else if is_large {
+                outgoing.push_large(&self.scratch, urgency);
+            } else if outgoing.push(&self.scratch, urgency) - outgoing.large_bytes() > self.queue_bytes_max
+                && queued > 0
+            {
+                tracing::warn!(
+                    peer = node.0,
+                    limit_bytes = self.queue_bytes_max,
+                    "a peer takes its messages too slowly: its connection is made anew (limits.peer_queue_bytes_max)"
+                );
+                link.stats.overflows += 1;
+                outgoing.give_up();
+            }
+        }
+        if self.scratch.len() > SCRATCH_BYTES_MAX {
+            self.scratch = BytesMut::new();
+        }
+        refused
+    }
+
+    /// Sends a frame that is no message of the core, behind all that clients wait for. False if there is no connection,
+    /// or its queue is long.
+    pub fn send_frame(&mut self, to: NodeId, frame: &[u8]) -> bool {
+        let (is_lost, bytes_max) = (self.is_lost(to), self.usable_bytes(to) / 2);
+        let outgoing = self.links.get(&to).and_then(|link| link.outgoing.as_ref());
+        let Some(outgoing) = outgoing.filter(|outgoing| !is_lost && outgoing.len() <= bytes_max) else {
+            return false;
+        };
+        outgoing.push(frame, Urgency::Background);
+        outgoing.write_out();
+        true
+    }
+
+    /// Flushes the queued messages.
+    pub fn write_out(&mut self) {
+        self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());
+    }
+
+    /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than
+    /// the connection can carry waits. Returns what is to be handled now.
+    pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
+        let queue_bytes_max = self.usable_bytes(from);
+        let link = self.links.get_mut(&from);
+        let (
+            Message::Read(read),
+            Some(Link {
+                outgoing: Some(outgoing),
+                stats,
+                ..
+            }),
+        ) = (&envelope.message, link)
+        else {
+            return Postponed::No(envelope);
+        };
+        let mut postponed = outgoing.postponed();
+        if postponed.is_empty() && !is_crowded(outgoing, queue_bytes_max) {
+            return Postponed::No(envelope);
+        }
+        if postponed.len() >= POSTPONED_MAX {
+            stats.refused += 1;
+            return Postponed::Full(read.op, read.attempt);
+        }
+        stats.postponed += 1;
+        postponed.push_back((now, envelope));
+        Postponed::Yes
+    }
+
+    /// The peer's next postponed read, once the queue has space for its reply or it has waited too long.
+    pub fn next_postponed(&mut self, from: NodeId, now: Time) -> Option<Resumed> {
+        let queue_bytes_max = self.usable_bytes(from);
+        let link = self.links.get_mut(&from)?;
+        let outgoing = link.outgoing.as_ref()?;
+        let mut postponed = outgoing.postponed();
+        let (since, oldest) = postponed.front()?;
+        if since.ms_until(now) > POSTPONED_MS_MAX
+            && let Message::Read(read) = &oldest.message
+        {
+            let late = Resumed::TooLate(read.op, read.attempt);
+            postponed.pop_front();
+            link.stats.refused += 1;
+            return Some(late);
+        }
+        if is_crowded(outgoing, queue_bytes_max) {
+            return None;
+        }
+        postponed.pop_front().map(|(_, envelope)| Resumed::Read(envelope))
+    }
+
+    /// True if messages from this node are dropped: this node ends, or a test wants it.
+    pub fn is_deaf_to(&self, node: NodeId) -> bool {
+        self.is_ending || (!self.faults.one_way && self.faults.cut.contains(&node))
+    }
+
+    /// Replaces the faults.
+    pub fn set_faults(&mut self, faults: LinkFaults) {
+        self.faults = faults;
+    }
+
+    /// Every peer: whether it has a connection, its counters, and its unsent bytes.
+    pub fn stats(&self) -> impl Iterator<Item = (NodeId, bool, LinkStats, usize)> {
+        self.links.iter().map(|(&node, link)| {
+            let queued = link.outgoing.as_ref().map_or(0, |outgoing| outgoing.len());
+            (node, link.outgoing.is_some(), link.stats, queued)
+        })
+    }
+
+    fn is_lost(&mut self, node: NodeId) -> bool {
+        let LinkFaults { cut, drop, .. } = &self.faults;
+        cut.contains(&node) || (*drop > 0.0 && self.random.below(1_000_000) < (drop * 1e6) as u64)
+    }
+}
+
+/// What became of a read that may have to wait.
+#[derive(Debug)]
+pub enum Postponed {
+    /// It may be answered now.
+    No(Box<Envelope>),
+    /// It is kept.
+    Yes,
+    /// Too many wait already: the operation that asked, and which of its reads it was, are to be refused.
+    Full(OpId, u16),
+}
+
+/// A read that has waited.
+#[derive(Debug, PartialEq)]
+pub enum Resumed {
+    /// It may be answered now.
+    Read(Box<Envelope>),
+    /// It has waited so long that the operation that asked, and which of its reads it was, are to be refused.
+    TooLate(OpId, u16),
+}
+
+/// The longest that a queue may be with this message; `None` if it is small or sent one at a time, and always queued.
+/// Long read replies leave space for short ones and for writes, and those leave space for the nodes' own control
+/// messages, so no client can fill a queue.
+fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
+    match message {
+        Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
+        // Repairs, which nobody waits for: anti-entropy finds what is not repaired now.
+        Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
+        Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
+            Some(queue_bytes_max / 4 * 3)
+        }
+        Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
+        // A snapshot is asked for again.
+        Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
+        // A call is sent again, and a published message comes at most once.
+        Message::Consistent(message) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
+        // A peer that misses a change copies the table.
+        Message::Presence(_) => Some(queue_bytes_max / 4),
+        Message::WriteReply(_)
+        | Message::ForwardReply(_)
+        | Message::Refused(_)
+        | Message::Boot(_)
+        | Message::BootReply(_)
+        | Message::Pull(_)
+        | Message::PullReply(_)
+        | Message::Pulse
+        | Message::Gossip(_)
+        | Message::AntiEntropy(_)
+        | Message::TombstoneGc(_)
+        | Message::Raft(..)
+        | Message::Cluster(_) => None,
+    }
+}
+
+/// True if so much waits that the next read had better wait too: half of what answers to reads may take.
+fn is_crowded(outgoing: &Outgoing, queue_bytes_max: usize) -> bool {
+    outgoing.len() > queue_bytes_max / 8
+}
+
+/// The reply to a forwarded command whose outcome is too large for the queue: the command ran, but its result is lost.
+pub(crate) fn without_answer(op: OpId) -> ForwardReply {
+    let cause = Cause::Unavailable("the answer was too long for the queue between two nodes".into());
+    let certainty = Certainty::Unknown;
+    let outcome = Outcome::Failed(Failure { cause, certainty });
+    ForwardReply { op, outcome }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,101 @@
+//! The client listeners: the accept loop, and when a node accepts clients. A leaving node closes its client ports just
+//! before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the
+//! removal does not come, the ports open again.
+
+mod greeting;
+pub mod shard_threads;
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+use torc_core::cluster::Member;
+
+use crate::shell::health::readiness;
+use crate::shell::net::ports::Listeners;
+use crate::shell::shared::Stage;
+use crate::shell::state::Shell;
+use shard_threads::Shards;
+
+/// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
+const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
+const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
+/// ready, but no longer than this.
+const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
+const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
+
+/// Accepts clients, except while this node is about to be removed.
+pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners: Listeners) {
+    let until = Instant::now() + FIRST_WAIT_MAX;
+    while readiness::readiness(&shell).is_err() && Instant::now() < until {
+        sleep(FIRST_LOOK_EVERY).await;
+    }
+    loop {
+        tokio::select! {
+            () = accept(&shell, &shards, &listeners) => {}
+            () = becomes_dismissible(&shell) => {}
+        }
+        listeners.close_ports();
+        tracing::info!("this node has handed over all that it held: it takes no more clients");
+        shell.common.enter(Stage::Closed);
+        let mut rings = shell.common.rings();
+        let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
+        tokio::select! {
+            // Callers at the admin socket are sent away too, and don't wait in silence.
+            () = accept(&shell, &shards, &listeners) => {}
+            _ = timeout(CLOSED_TIME_MAX, stays) => {}
+        }
+        while let Err(error) = listeners.open_ports(&shell.common.config) {
+            tracing::error!("{error:#}");
+            sleep(BIND_AGAIN_AFTER).await;
+        }
+        open_later_ports(&shell, &mut listeners);
+        shell.common.enter(Stage::Serving);
+        tracing::info!("this node is still a member: it takes clients again");
+    }
+}
+
+/// Opens the DynamoDB and memcached ports, and returns their addresses. A port that stays closed becomes a finding.
+pub fn open_later_ports(shell: &Shell, listeners: &mut Listeners) -> [Option<String>; 2] {
+    let closed_ports = &mut shell.health.borrow_mut().closed_ports;
+    listeners.open_later_ports(&shell.common.config, shell.common.ring().cluster(), closed_ports)
+}
+
+async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
+    let (clients, security) = (&shell.common.clients, &shell.common.security);
+    loop {
+        shards.take(listeners.accept().await);
+        // Strangers that are replaced close in tasks of their own. A burst would fill the users' half before they do.
+        if security.is_secured() && clients.open() >= clients.max() / 2 {
+            tokio::task::yield_now().await;
+        }
+        // Those on other threads get no turn by that.
+        if security.is_secured() && clients.open() > clients.max() / 4 * 3 {
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+}
+
+async fn becomes_dismissible(shell: &Shell) {
+    let id = shell.common.id;
+    let is_dismissible = || {
+        let engine = shell.engine.borrow();
+        let node = engine.node();
+        node.ring().cluster().dismissible(&node.survey()).contains(&id)
+    };
+    while is_dismissible() {
+        sleep(LOOK_EVERY).await;
+    }
+    let mut rings = shell.common.rings();
+    while !is_dismissible() {
+        drop(
+            rings
+                .wait_for(|ring| ring.cluster().member(id).is_some_and(Member::is_leaving))
+                .await,
+        );
+        sleep(LOOK_EVERY).await;
+    }
+}

@@ -1,0 +1,10 @@
+//! What the node records while it serves: latencies, counts, hot keys and slow requests. `metrics` and `health`
+//! report on them.
+
+pub mod dynamodb;
+pub mod exposition;
+pub mod history;
+pub mod hot_keys;
+pub mod requests;
+pub mod slow_requests;
+pub mod trends;

@@ -1,0 +1,94 @@
+//! The HTTP requests that are about the node or its cluster, not about records: status, readiness, metrics,
+//! operators' orders and fault injection. The node's thread answers them.
+
+mod faults;
+pub mod relay;
+mod status;
+
+use http::Method;
+use torc_core::access::{Need, Rights, allows};
+use torc_core::protocol::work::Work;
+use torc_frontends::http::api::PartitionsView;
+use torc_frontends::http::{
+    BucketView, ClusterView, HttpReply, NodeRequest, PaceView, Problem, RingView, inspect_context, machine_may_stop,
+    may_stop,
+};
+
+use crate::shell::admin::{self, users};
+use crate::shell::health::readiness::readiness;
+use crate::shell::measures::exposition::TEXT_TYPE;
+use crate::shell::state::Shell;
+use crate::shell::{backups, health, metrics};
+use status::status;
+
+/// Answers a request that is not about records. Only operators' orders and queries about Raft groups have to wait.
+pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
+    if matches!(
+        request,
+        NodeRequest::Cluster | NodeRequest::Status | NodeRequest::Metrics
+    ) {
+        Box::pin(admin::replica_status::look_at_groups(shell)).await;
+    }
+    let reply = match request {
+        NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Cluster => {
+            let name = &shell.common.config.cluster;
+            HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
+        }
+        NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
+        NodeRequest::MachineMayStop => machine_may_stop(shell.engine.borrow().node()),
+        // Boxed, or every request of every client would carry this large future.
+        NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Backup(request) => Box::pin(backups::answer(shell, *request))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Relay { node, target } => Box::pin(relay::ask(shell, &node, &target, rights))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring())),
+        NodeRequest::Status => HttpReply::document(&status(shell, rights)),
+        NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Stats(samples) => HttpReply::document(&metrics::stats::view(shell, samples)),
+        NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.common, rights)),
+        NodeRequest::Checkup => HttpReply::document(&Box::pin(health::checkup::answer(shell)).await),
+        NodeRequest::Healthz => HttpReply::healthy(),
+        NodeRequest::Readyz => {
+            HttpReply::readiness(readiness(shell).map_err(|why| match allows(rights, Need::Monitor) {
+                Ok(_) => why,
+                Err(_) => "the node is not ready; a key with the grant 'monitor' is told why".into(),
+            }))
+        }
+        NodeRequest::Metrics => HttpReply::text(TEXT_TYPE, metrics::text(shell)),
+        NodeRequest::ShowPace(work) => pace(shell, work),
+        NodeRequest::SetPace(work, change) => {
+            shell.engine.borrow_mut().control(work, change);
+            tracing::info!(work = work.name(), ?change, "an operator changes background work");
+            pace(shell, work)
+        }
+        NodeRequest::InspectContext(context) => inspect_context(&context, &*shell.common.ring()),
+        NodeRequest::ShowFaults | NodeRequest::SetFaults(_) if !shell.common.config.allow_faults => {
+            Problem::no_such_path().reply()
+        }
+        NodeRequest::ShowFaults => HttpReply::document(&*shell.faults.borrow()),
+        NodeRequest::SetFaults(set) => match set.and_then(|set| faults::set(shell, set)) {
+            Ok(()) => HttpReply::document(&*shell.faults.borrow()),
+            Err(problem) => problem.reply(),
+        },
+    };
+    reply.for_method(method)
+}
+
+fn pace(shell: &Shell, work: Work) -> HttpReply {
+    let engine = shell.engine.borrow();
+    let node = engine.node();
+    HttpReply::document(&PaceView::of(
+        node.background().pace(work),
+        node.is_run_going(work),
+        node.backlog(work),
+    ))
+}

@@ -1,0 +1,108 @@
+//! The peer port's accept loop: a member answers the handshakes of other members and of joining nodes.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use torc_core::cluster::handshake::{Hello, JoinDecision, Reply};
+use torc_core::cluster::{Arrival, Command, LinkSecurity};
+use torc_host::config::peer_address;
+
+use crate::shell::engine::notices::name;
+use crate::shell::peers::Membership;
+use crate::shell::peers::handshake::{Stranger, Strangers, Warnings};
+
+/// How long a joining node waits for the group's decision before it is told to ask again.
+const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Answers callers, for ever.
+pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
+    let strangers = Strangers::default();
+    let warnings = Rc::<Warnings>::default();
+    loop {
+        let (stranger, socket) = strangers.accept(&listener).await;
+        let (membership, warnings) = (Rc::clone(&membership), Rc::clone(&warnings));
+        tokio::task::spawn_local(async move {
+            let address = stranger.address;
+            if let Err(error) = welcome(&membership, stranger, socket).await {
+                warnings.turned_away(&membership.shell.common.security, address, &error);
+            }
+        });
+    }
+}
+
+async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStream) -> anyhow::Result<()> {
+    let (caller, call) = stranger.hello(socket, &membership.terms()).await?;
+    let (shell, origin) = (&membership.shell, stranger.origin());
+    let judge = || membership.join_gate(&shell.common.ring()).judge(&caller, origin);
+    if let Ok(JoinDecision::Propose(command)) = judge() {
+        propose(membership, *command, &caller).await;
+    }
+    let verdict = match judge() {
+        Ok(verdict) => verdict,
+        Err(rejection) => {
+            stranger.reply(call, &Reply::Refused(rejection.to_string())).await?;
+            anyhow::bail!("node '{}': {rejection}", caller.member.name);
+        }
+    };
+    // A removed node must still hear of that, even if a new member has its name.
+    if let Some(why) = membership
+        .second_process(&caller)
+        .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
+    {
+        stranger.reply(call, &Reply::Wait(why.clone())).await?;
+        anyhow::bail!("the caller at {}: {why}", caller.member.address);
+    }
+    membership.meet(&caller);
+    if verdict == JoinDecision::Ahead {
+        let ring = caller.standing.map(|standing| standing.ring);
+        membership.ahead.set(ring.zip(peer_address(&caller.member)));
+    }
+    let reply = reply(membership, &verdict, &caller, call.security(&caller));
+    let call = stranger.reply(call, &reply).await?;
+    if let JoinDecision::Link(peer) = verdict {
+        membership.link(peer, &caller, call).await;
+    }
+    Ok(())
+}
+
+/// Proposes a joining node, and waits a moment for the decision.
+async fn propose(membership: &Membership, command: Command, caller: &Hello) {
+    let shell = &membership.shell;
+    if shell.common.is_draining() {
+        return;
+    }
+    shell.engine.borrow_mut().propose(command.clone());
+    let mut rings = shell.common.rings();
+    // Another joining node may get the id first. Then this one had better ask again at once.
+    let open = Arrival::New(command);
+    let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
+    drop(timeout(DECISION_TIME_MAX, decided).await);
+}
+
+fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: LinkSecurity) -> Reply {
+    let engine = membership.shell.engine.borrow();
+    let (node, own) = (engine.node(), membership.hello(None));
+    let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
+    // The gate has judged by the ring, and the snapshot may be newer than that.
+    let may_tell = (node.group().cluster()).may_be_told(caller.standing.map(|its| its.node), link);
+    match verdict {
+        JoinDecision::Link(_) => Reply::Linked(own),
+        JoinDecision::Note | JoinDecision::Ahead => Reply::Noted(own),
+        JoinDecision::Tell | JoinDecision::Dismiss if is_cut => Reply::Noted(own),
+        JoinDecision::Dismiss => Reply::Removed(own),
+        JoinDecision::Tell | JoinDecision::Admit if may_tell => Reply::Snapshot(own, Box::new(node.snapshot())),
+        JoinDecision::Tell | JoinDecision::Admit => Reply::Wait("the cluster has just been secured".into()),
+        JoinDecision::Propose(_) => {
+            let mut why =
+                "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();
+            for voter in node.group().voters() {
+                if voter != node.id() && !engine.links.is_connected(voter) {
+                    why.push_str(&format!(", and '{}' is away", name(node.ring(), voter)));
+                }
+            }
+            Reply::Wait(why)
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Dialling: a member calls each peer to which it has no link, and any node that may know where a missing peer is.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::handshake::{Hello, Lesson, Reply};
+use torc_core::cluster::{Snapshot, Unready};
+use torc_host::config::peer_address;
+
+use crate::shell::peers::Membership;
+use crate::shell::peers::handshake::Call;
+use crate::shell::peers::transport::Distrusted;
+
+/// The first wait before a peer is called again; doubled up to `RETRY_TIME_MAX`.
+const RETRY_TIME_MIN: Duration = Duration::from_millis(20);
+/// The longest wait between two calls.
+pub const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
+/// How often a node that misses a peer asks elsewhere.
+const SEEK_EVERY: Duration = Duration::from_secs(1);
+
+/// Where an address comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Source {
+    /// From the ring or the configuration.
+    Trusted,
+    /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is
+    /// ignored. Other snapshots are taken: such a caller is trusted like any peer.
+    Claimed,
+}
+
+/// Calls a peer whenever there is no link to it, for as long as it is a member.
+pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
+    let mut wait = RETRY_TIME_MIN;
+    let mut reported = String::new();
+    for attempt in 0_u64.. {
+        while membership.is_linked(peer) {
+            membership.unlinked.notified().await;
+            wait = RETRY_TIME_MIN;
+        }
+        let Some((name, listed)) = listed(&membership, peer) else {
+            break;
+        };
+        // Either of the two addresses may be the old one.
+        let claimed = membership.moved.borrow().get(&peer).cloned();
+        let (address, source) = match claimed {
+            Some(claimed) if claimed != listed && attempt % 2 == 0 => (claimed, Source::Claimed),
+            Some(_) | None => (listed, Source::Trusted),
+        };
+        match call(&membership, &address, source, Some(peer)).await {
+            Ok(Some((hello, call))) => {
+                membership.link(peer, &hello, call).await;
+                (wait, reported) = (RETRY_TIME_MIN, String::new());
+            }
+            Ok(None) => reported.clear(),
+            Err(error) => {
+                let error = format!("{error:#}");
+                // The first calls often fail because the peer is just starting.
+                if wait == RETRY_TIME_MAX && source == Source::Trusted && error != reported {
+                    tracing::warn!(
+                        peer = name,
+                        address,
+                        error,
+                        "this node cannot reach a peer, and keeps trying"
+                    );
+                    reported = error;
+                }
+            }
+        }
+        sleep(wait).await;
+        wait = (wait * 2).min(RETRY_TIME_MAX);
+    }
+    membership.moved.borrow_mut().remove(&peer);
+    membership.linked.borrow_mut().remove(&peer);
+}
+
+/// A peer's name and address in the ring; `None` once either node is no member.
+fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
+    let ring = membership.shell.common.ring();
+    let member = ring.cluster().member(peer)?;
+    let is_wanted = !member.is_gone && membership.departure().is_none();
+    is_wanted.then(|| (member.name.to_string(), peer_address(member).unwrap_or_default()))
+}
+
+/// Finds members that the ring does not lead to, for ever: all may have moved, or all that this node knows may have
+/// left.
+pub async fn seek(membership: Rc<Membership>) {
+    let shell = &membership.shell;
+    loop {
+        // Give the links a moment to deliver the same snapshot.
+        let ahead = membership.ahead.take();
+        sleep(SEEK_EVERY).await;
+        let ahead = ahead.filter(|(ring, _)| *ring > shell.common.ring().cluster().epoch());
+        let misses_a_peer = shell.engine.borrow().links.stats().any(|(_, is_up, ..)| !is_up);
+        let configured = shell.common.config.join.iter().filter(|_| misses_a_peer);
+        let configured = configured.map(|address| (address.clone(), Source::Trusted));
+        let mut calls = JoinSet::new();
+        for (address, source) in configured.chain(ahead.map(|(_, address)| (address, Source::Claimed))) {
+            let membership = Rc::clone(&membership);
+            calls.spawn_local(async move {
+                if let Err(error) = call(&membership, &address, source, None).await {
+                    tracing::debug!(address, error = format!("{error:#}"), "no member answers there");
+                }
+            });
+        }
+        calls.join_all().await;
+    }
+}
+
+/// Calls an address and learns from the reply. Gives the connection if it is the link to `to`.
+async fn call(
+    membership: &Membership,
+    address: &str,
+    source: Source,
+    to: Option<NodeId>,
+) -> anyhow::Result<Option<(Hello, Call)>> {
+    let turned_away = |why: &str| {
+        if source == Source::Trusted {
+            let (shell, words) = (&membership.shell, format!("the node at {address} runs, and {why}"));
+            shell.turned_away.replace(Some((shell.common.clock.time(), words)));
+        }
+    };
+    let called = Call::make(address, &membership.hello(to), &membership.terms()).await;
+    if let Some(why) = called
+        .as_ref()
+        .err()
+        .and_then(anyhow::Error::downcast_ref::<Distrusted>)
+    {
+        turned_away(&format!("TLS with it fails: {why}"));
+    }
+    let (reply, call) = called?;
+    let (hello, call) = match reply {
+        Reply::Linked(hello) => (hello, Some(call)),
+        Reply::Noted(hello) => (hello, None),
+        Reply::Snapshot(hello, snapshot) => {
+            learn(membership, &hello, Some(snapshot), source);
+            (hello, None)
+        }
+        Reply::Removed(hello) => {
+            learn(membership, &hello, None, source);
+            (hello, None)
+        }
+        Reply::NoCluster(..) => bail!("it has not joined yet"),
+        Reply::Wait(why) | Reply::Refused(why) => {
+            turned_away(&format!("turns this one away: {why}"));
+            bail!("{why}")
+        }
+    };
+    let peer = membership.meet(&hello);
+    ensure!(to.is_none() || peer == to, "node '{}' answers there", hello.member.name);
+    let may_share = membership
+        .join_gate(&membership.shell.common.ring())
+        .may_share_with(&hello);
+    ensure!(may_share, "the cluster is secured, and {}", Unready::TakesPlain);
+    Ok(call.map(|call| (hello, call)))
+}
+
+/// Acts on a snapshot, or without one on the news that this node was removed.
+fn learn(membership: &Membership, teller: &Hello, snapshot: Option<Box<Snapshot>>, source: Source) {
+    let shell = &membership.shell;
+    let mut engine = shell.engine.borrow_mut();
+    if teller.standing.is_some_and(|its| engine.links.is_deaf_to(its.node)) {
+        return;
+    }
+    let ring = shell.common.ring();
+    let gate = membership.join_gate(&ring);
+    let lesson = match &snapshot {
+        Some(snapshot) => gate.learn(teller, snapshot),
+        None if gate.believes(teller) => Lesson::Removed,
+        None => Lesson::Nothing,
+    };
+    match lesson {
+        Lesson::News => snapshot.into_iter().for_each(|snapshot| engine.snapshot(snapshot)),
+        Lesson::Removed if source == Source::Trusted => membership.depart(),
+        Lesson::Removed | Lesson::Nothing => {}
+    }
+}

@@ -1,0 +1,208 @@
+//! The host of a Redis connection: its access to its shard and its node.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::access::{Denied, Identity, Rights};
+use torc_core::base::id::{BucketId, GroupId};
+use torc_core::base::time::Wall;
+use torc_core::cluster::ring::Ring;
+use torc_core::consistent::Budget;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::seal::Seals;
+use torc_frontends::resp::{Discovery, Errand, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
+use torc_redis::JobLimits;
+
+use crate::shell::clients::Client;
+use crate::shell::engine::slow_requests;
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::resp::background_commands;
+use crate::shell::security::audit::{self, Refusal};
+use crate::shell::shards::Shard;
+
+/// Lives for one turn of a connection.
+pub struct RespHost<'a> {
+    shard: &'a Rc<Shard>,
+    /// One for all commands of a turn.
+    ring: Arc<Ring>,
+    client: &'a Rc<Client>,
+    id: u64,
+    identity: Rc<Identity>,
+}
+
+impl<'a> RespHost<'a> {
+    pub fn new(shard: &'a Rc<Shard>, client: &'a Rc<Client>, id: u64) -> Self {
+        let (ring, identity) = (shard.ring(), client.caller.identity());
+        Self {
+            shard,
+            ring,
+            client,
+            id,
+            identity,
+        }
+    }
+
+    /// Commands were run for the connection as who it is now.
+    pub fn note_served(&self) {
+        self.shard.common.security.note_served(self.client, &self.identity);
+    }
+
+    fn identify(&mut self, identity: Identity) {
+        let common = &self.shard.common;
+        match identity.rights {
+            Rights::Granted(_) => common.clients.users().insert(self.id, Arc::clone(&identity.user)),
+            Rights::Stranger | Rights::Open | Rights::Anonymous => common.clients.users().remove(&self.id),
+        };
+        common.security.identify(self.client, identity);
+        self.identity = self.client.caller.identity();
+    }
+}
+
+impl Host for RespHost<'_> {
+    fn submit(&mut self, ticket: Ticket, command: Command) {
+        let waiter = Waiter::Client(Rc::clone(self.client), ticket);
+        self.shard.request(command, waiter);
+    }
+
+    fn send(&mut self, ticket: Ticket, errand: Errand) {
+        let (shard, client, rights) = (
+            Rc::clone(self.shard),
+            Rc::clone(self.client),
+            self.identity.rights.clone(),
+        );
+        tokio::task::spawn_local(
+            async move { client.put(ticket, background_commands::run(&shard, errand, &rights).await) },
+        );
+    }
+
+    fn time_us(&self) -> u64 {
+        self.shard.now().time.0
+    }
+
+    fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
+        self.shard.answer_now(command)
+    }
+
+    fn show_now(
+        &mut self,
+        bucket: BucketId,
+        key: &[u8],
+        options: &Options,
+        show: &mut dyn FnMut(Option<&Bytes>),
+    ) -> bool {
+        self.shard.show_now(bucket, key, options, show)
+    }
+
+    fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.shard.look_ahead(bucket, keys);
+    }
+
+    fn hash_cursors(&self) -> Option<&HashCursors> {
+        Some(&self.shard.common.hash_cursors)
+    }
+
+    fn key_counts(&self) -> Option<&KeyCounts> {
+        Some(&self.shard.common.key_counts)
+    }
+
+    fn is_founded(&self, bucket: BucketId) -> bool {
+        self.ring.cluster().descriptor(GroupId::of(bucket)).is_some()
+    }
+
+    fn has_feature(&self, feature: u64) -> bool {
+        self.ring.cluster().has_feature(feature)
+    }
+
+    fn job_limits(&self) -> JobLimits {
+        Budget::of(self.shard.common.config.memory_max.0).job_limits(self.ring.cluster())
+    }
+
+    fn discovery(&self) -> Arc<Discovery> {
+        self.shard.common.discovery()
+    }
+
+    fn catalog(&self) -> &Arc<Catalog> {
+        self.ring.catalog()
+    }
+
+    fn seals(&self) -> &Seals {
+        &self.shard.common.seals
+    }
+
+    fn now(&self) -> Wall {
+        self.shard.common.agreed_wall(self.shard.now())
+    }
+
+    fn facts(&self) -> ServerFacts {
+        self.shard.facts()
+    }
+
+    fn has_run(&mut self, scope: &Scope) {
+        let took_ms = self.now().0.saturating_sub(scope.since.0);
+        let slow_ms = self.shard.common.config.slow_ms;
+        if slow_ms > 0 && took_ms >= slow_ms {
+            slow_requests::note_in_parts(&self.shard.common, scope, self.client.address(), took_ms);
+        }
+    }
+
+    fn publish(&mut self, channel: &Bytes, message: &[u8]) -> bool {
+        self.ring.members().len() == 1 || self.shard.publish(channel.clone(), Bytes::copy_from_slice(message))
+    }
+
+    fn on_name(&mut self, id: u64, name: &str) {
+        let address = self.client.address().to_string();
+        self.shard.common.clients.add_redis(id, address, name.to_owned());
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn authenticate(&mut self, user: Option<&[u8]>, key: &[u8]) -> bool {
+        let known = self
+            .shard
+            .common
+            .security
+            .authenticate(self.client, user, key, || "AUTH".into());
+        let is_known = known.is_some();
+        match known {
+            Some(identity) => self.identify(identity),
+            None if self.identity.rights == Rights::Anonymous => self.identify(Identity::keyless(Rights::Stranger)),
+            None => {}
+        }
+        is_known
+    }
+
+    fn forget_identity(&mut self) {
+        self.identify(self.shard.common.security.keyless.clone());
+    }
+
+    fn on_denied(&mut self, command: &'static str, denied: &Denied) {
+        let (audit, address) = (&self.shard.common.security.audit, self.client.address());
+        audit.refused(
+            Refusal::of(denied),
+            &self.identity,
+            address,
+            command,
+            &denied.to_string(),
+        );
+    }
+
+    fn audit(&mut self, command: &'static str, bucket: &str) {
+        if self.shard.common.security.is_secured() {
+            let action = format!("{command} {bucket}");
+            audit::write(&self.identity, self.client.address(), action.trim_end(), "allowed");
+        }
+    }
+
+    fn user_of(&self, client: u64) -> Option<Arc<str>> {
+        self.shard.common.clients.users().get(&client).cloned()
+    }
+
+    fn random(&mut self) -> u64 {
+        self.shard.random()
+    }
+}

@@ -1,0 +1,520 @@
+//! Connections of Redis and memcached: one task each moves bytes between the socket and the protocol's state machine.
+
+mod background_commands;
+mod host;
+mod read_ahead;
+mod tracking;
+
+use std::future::Future;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, BufMut, BytesMut};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use torc_core::model::outcome::Outcome;
+use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket, Total};
+
+use crate::shell::clients::timeouts::KEEPALIVE_TIME;
+use crate::shell::clients::{
+    Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
+    operations_of_messages,
+};
+use crate::shell::net::ports::Protocol;
+use crate::shell::net::stream::Stream;
+use crate::shell::security::audit::Refusal;
+use crate::shell::shards::Shard;
+use host::RespHost;
+use read_ahead::ReadAhead;
+pub use tracking::follow_changes;
+
+/// The smallest read size. The size doubles while reads fill it, and halves while they use little of it.
+const READ_BYTES_MIN: usize = 4 << 10;
+const READ_BYTES_MAX: usize = 256 << 10;
+/// The largest buffer that a busy connection keeps when it is empty.
+const KEPT_BYTES_MAX: usize = 256 << 10;
+/// Reads and writes of one connection before others have their turn: of a long command, two mebibytes.
+const ROUNDS_MAX: u32 = 8;
+/// The capacity for outcomes that an idle connection keeps.
+const OUTCOMES_KEPT: usize = 16;
+/// The most time that a client may go on sending after its last reply.
+const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
+/// A client's last pipeline has so long to arrive. Some write it command by command, and resend none of it once they
+/// have a reply.
+const LAST_PIPELINE_TIME: Duration = Duration::from_millis(50);
+const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(KEEPALIVE_TIME)
+    .with_interval(Duration::from_secs(10));
+
+/// Serves a Redis client until its connection ends.
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Client>, protocol: Protocol) {
+    let address = client.address();
+    let (clients, security) = (&shard.common.clients, &shard.common.security);
+    if security.lacks_tls(client) {
+        let why = "this node takes only TLS from other machines: use rediss:// or --tls on the same port, with the \
+            certificate that `torc tls ca` prints. If you have sent a key, replace it";
+        (security.audit).refused(Refusal::PlainText, &security.keyless, address, "connect", why);
+        let error = match protocol {
+            Protocol::Memcached => "SERVER_ERROR this node takes only TLS from other machines\r\n".into(),
+            _ => format!("-ERR {why}\r\n"),
+        };
+        return Box::pin(refuse(stream, error)).await;
+    }
+    client.is_of_redis.set(true);
+    clients.add_redis(id, address.to_string(), String::new());
+    if let Some(Err(error)) = stream
+        .socket()
+        .map(|socket| SockRef::from(socket).set_tcp_keepalive(&KEEPALIVE))
+    {
+        tracing::debug!(%error, "cannot set SO_KEEPALIVE");
+    }
+    let mut connection = Connection::among(Arc::clone(&clients.shared), id, address.to_string());
+    if protocol == Protocol::Memcached {
+        connection = connection.speaking_memcached(&shard.common.config.memcached.bucket);
+    }
+    std::future::poll_fn(|context| Poll::Ready(context.waker()).map(|waker| connection.wake_with(waker))).await;
+    let mut talk = Talk {
+        connection,
+        id,
+        stream,
+        input: BytesMut::new(),
+        ahead: ReadAhead::default(),
+        read_bytes: READ_BYTES_MIN,
+        kept_bytes: 0,
+        is_stalled: false,
+        looks: 0,
+        pipelined: 0,
+        queued: Wait::default(),
+        delivery: Wait::default(),
+        granted: 0,
+        last_read_at: None,
+        outcomes: Vec::new(),
+        client: Rc::clone(client),
+        shard: Rc::clone(shard),
+    };
+    let ended = std::future::poll_fn(|context| client.turn(context, |context| talk.turn(context))).await;
+    shard.abandon(client);
+    match ended {
+        Ok(()) if talk.connection.is_closing() || talk.connection.is_refusing() || talk.has_unread() => {
+            linger(&mut talk.stream).await;
+        }
+        // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly
+        // end.
+        Ok(()) => drop(tokio::time::timeout(LINGER_TIME_MAX, talk.stream.shutdown()).await),
+        Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
+    }
+    if talk.connection.speaks_http() {
+        tracing::warn!(%address, "a client of the Redis port spoke HTTP, as a web page does that attacks it; nothing \
+            was run");
+    }
+}
+
+/// Refuses a client over the connection limit. Clients compare the whole text with Redis's.
+pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
+    let answer = match protocol {
+        Protocol::Memcached => "ERROR Too many open connections\r\n",
+        _ => "-ERR max number of clients reached\r\n",
+    };
+    drop(stream.write_all(answer.as_bytes()).await);
+}
+
+async fn refuse(mut stream: Stream, error: String) {
+    if stream.write_all(error.as_bytes()).await.is_ok() {
+        linger(&mut stream).await;
+    }
+}
+
+/// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can take
+/// what the client has not read yet.
+async fn linger(stream: &mut Stream) {
+    let ended = async {
+        stream.shutdown().await?;
+        tokio::io::copy(stream, &mut tokio::io::sink()).await
+    };
+    drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
+}
+
+struct Talk {
+    connection: Connection,
+    id: u64,
+    stream: Stream,
+    input: BytesMut,
+    /// What follows the input, and was read while the client took no replies.
+    ahead: ReadAhead,
+    read_bytes: usize,
+    /// How large a buffer has grown, if that is more than a silent connection may keep.
+    kept_bytes: usize,
+    /// The connection left bytes in `input` because too much of it was in flight.
+    is_stalled: bool,
+    /// How often it has retried for memory in vain.
+    looks: u32,
+    /// The operations that the last read began. The next read may bring as many.
+    pipelined: usize,
+    /// Its wait among the pipelines.
+    queued: Wait,
+    /// Its wait among the subscribers.
+    delivery: Wait,
+    /// For how many operations it waits there, or has waited before this turn.
+    granted: usize,
+    /// When its last pipeline is read, once that has begun to arrive.
+    last_read_at: Option<Instant>,
+    /// Empty between turns.
+    outcomes: Vec<(Ticket, Outcome)>,
+    client: Rc<Client>,
+    shard: Rc<Shard>,
+}
+
+impl Talk {
+    /// Runs one turn, and updates the connection's state.
+    fn turn(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        self.shard.follow_keys();
+        if self.client.is_cut() {
+            return Poll::Ready(Err(std::io::Error::other("its key or one of its grants is revoked")));
+        }
+        if !self.connection.may_live() {
+            return Poll::Ready(Err(std::io::Error::other("CLIENT KILL")));
+        }
+        if self.client.ending() == Ending::Late {
+            if self.client.state() == State::Reading {
+                let words = "answers were not read for too long (limits.transfer_seconds_max)";
+                return Poll::Ready(Err(std::io::Error::other(words)));
+            }
+            self.connection
+                .close("ERR the command took too long to arrive (limits.transfer_seconds_max)");
+        }
+        self.connection.may_hold(self.client.may_hold());
+        let polled = self.talk(context);
+        if !self.delivery.is_in_line() {
+            self.granted = 0;
+        }
+        // A client that has only closed its direction still waits for the reply. One that is gone fails the keepalive.
+        if self.connection.is_walking() && self.stream.is_broken() {
+            return Poll::Ready(Err(std::io::ErrorKind::ConnectionReset.into()));
+        }
+        if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
+            self.connection.give_up_wait();
+            self.shard.abandon(&self.client);
+        } else if self.connection.is_unblocked() {
+            self.shard.abandon(&self.client);
+        }
+        self.give_back_buffers();
+        for _ in 0..self.connection.take_over_budget() {
+            self.shard.common.clients.memory_budget.refuse();
+        }
+        let filled = self.input.len() + self.connection.output().len();
+        self.client.holds(self.held() + self.kept_bytes.saturating_sub(filled));
+        self.client.enter(
+            if !self.connection.output().is_empty() || self.stream.unsent_bytes() > 0 {
+                State::Reading
+            } else if self.connection.is_blocked() {
+                State::Listening
+            } else if self.connection.in_flight() > 0 || self.queued.is_in_line() || self.delivery.is_in_line() {
+                State::Waiting
+            } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
+                State::Sending
+            } else if self.connection.is_subscribed() {
+                State::Listening
+            } else {
+                State::Idle
+            },
+        );
+        polled
+    }
+
+    /// Answers, writes and reads for as long as there is something to do.
+    fn talk(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        for round in 0..ROUNDS_MAX {
+            if round > 0 && self.connection.must_pause() {
+                break;
+            }
+            self.take_outcomes();
+            // A client that does not take its output needs no turn: nothing more is copied for it.
+            let is_stuck = self.write(context)?.is_pending();
+            let keeps_up = if is_stuck {
+                self.connection.listen(context.waker())
+            } else {
+                ready!(self.poll_delivery(context));
+                self.connection.take_messages(context.waker())
+            };
+            let is_unsent = is_stuck || self.write(context)?.is_pending();
+            // Publishers don't wait for a client to read, so a subscriber that exceeds the memory budget can only be
+            // closed.
+            if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
+                tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too \
+                    slowly");
+                return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+            }
+            if is_unsent {
+                let limit = self.shard.common.config.limits.output_bytes_max;
+                if limit.0 > 0 && self.connection.output().len() as u64 > limit.0 {
+                    tracing::warn!(address = %self.client.address(), %limit,
+                        "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
+                    return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+                }
+                ready!(self.poll_read_ahead(context))?;
+                continue;
+            }
+            self.connection.may_leave_unread(0);
+            if self.connection.has_more_messages() {
+                continue;
+            }
+            if self.connection.can_go_on() {
+                self.receive();
+                continue;
+            }
+            // What was read is answered first.
+            let must_end = self.client.ending() != Ending::Never;
+            let is_over = must_end && self.connection.in_flight() == 0 && !self.is_stalled;
+            if is_over || self.connection.is_closing() {
+                return Poll::Ready(Ok(()));
+            }
+            if !self.connection.wants_input() {
+                return Poll::Pending;
+            }
+            // Answers that had piled up are written: what was left of the input comes before what is read next.
+            if self.is_stalled {
+                self.receive();
+                continue;
+            }
+            if must_end {
+                return Poll::Pending;
+            }
+            if self.receive_ahead() {
+                continue;
+            }
+            let memory_budget = self.client.may_hold().saturating_sub(self.held());
+            if memory_budget == 0 {
+                if self.connection.in_flight() > 0 {
+                    return Poll::Pending;
+                }
+                if self.looks < LOOKS_MAX {
+                    self.looks += 1;
+                    self.client.wake_after(LOOK_AGAIN_AFTER);
+                    return Poll::Pending;
+                }
+                self.looks = 0;
+                // All that it holds is a partial command, and others may be waiting for that memory in turn.
+                self.shard.common.clients.memory_budget.refuse();
+                self.connection.refuse_begun(&self.input);
+                self.receive();
+                continue;
+            }
+            self.looks = 0;
+            if self.client.has_last_command.get() {
+                ready!(self.poll_last_pipeline(context));
+            }
+            match self.read(context, memory_budget)? {
+                // The client may have closed only its own direction, and still read.
+                Poll::Ready(0) => self.client.end(),
+                // Otherwise the rest of a command is still to come.
+                Poll::Ready(_) if self.client.has_last_command.get() && (self.input.is_empty() || self.is_stalled) => {
+                    self.client.end()
+                }
+                Poll::Ready(_) => {}
+                Poll::Pending if self.has_refused_all() => self.client.end(),
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+        // If woken at once, this task would run again and again before the other sockets are polled.
+        pin!(tokio::task::yield_now()).poll(context).map(Ok)
+    }
+
+    /// What the connection holds in memory.
+    fn held(&self) -> usize {
+        self.input.len() + self.ahead.bytes() + self.connection.held_bytes() + self.stream.unsent_bytes()
+    }
+
+    /// A busy connection keeps its buffers for the next turn, unless they are very large or memory is short.
+    fn give_back_buffers(&mut self) {
+        if self.kept_bytes == 0 || self.input.len() > OWN_BYTES || !self.connection.output().is_empty() {
+            return;
+        }
+        let is_short = || self.shard.common.clients.memory_budget.is_short();
+        if self.kept_bytes > KEPT_BYTES_MAX || self.client.is_silent() || is_short() {
+            self.input = BytesMut::from(&self.input[..]);
+            *self.connection.output() = BytesMut::new();
+            self.kept_bytes = 0;
+        }
+    }
+
+    fn has_grown_to(&mut self, bytes: usize) {
+        if bytes > OWN_BYTES {
+            self.kept_bytes = self.kept_bytes.max(bytes);
+        }
+    }
+
+    /// True if the client has gone, even if the connection reads nothing at present.
+    fn has_hung_up(&mut self, context: &mut Context<'_>) -> bool {
+        match self.stream.poll_has_more(context) {
+            Poll::Pending => false,
+            Poll::Ready(Ok(false) | Err(_)) => true,
+            Poll::Ready(Ok(true)) => {
+                // An EOF behind unread bytes wakes no task.
+                self.client.wake_next_round();
+                self.stream.is_read_closed(context)
+            }
+        }
+    }
+
+    /// True if the client has sent more than was read of it.
+    fn has_unread(&mut self) -> bool {
+        let has_more = self.stream.poll_has_more(&mut Context::from_waker(Waker::noop()));
+        matches!(has_more, Poll::Ready(Ok(true)))
+    }
+
+    /// Takes the outcomes that have come. What they lead to may have an outcome at once, which is for the next round.
+    fn take_outcomes(&mut self) {
+        if !self.client.has_outcomes() {
+            return;
+        }
+        let mut outcomes = std::mem::take(&mut self.outcomes);
+        self.client.swap_outcomes(&mut outcomes);
+        let mut host = RespHost::new(&self.shard, &self.client, self.id);
+        for (ticket, outcome) in outcomes.drain(..) {
+            self.connection.on_outcome(ticket, outcome, &mut host);
+        }
+        if outcomes.capacity() <= OUTCOMES_KEPT {
+            self.outcomes = outcomes;
+        }
+        if self.is_stalled && self.connection.wants_input() {
+            self.receive();
+        }
+    }
+
+    fn write(&mut self, context: &mut Context<'_>) -> std::io::Result<Poll<()>> {
+        let length = self.connection.output().len();
+        self.has_grown_to(length);
+        if length > 0 && self.client.ending() != Ending::Never && self.connection.in_flight() == 0 {
+            self.stream.cork();
+        }
+        let Self { connection, stream, .. } = self;
+        let output = connection.output();
+        while !output.is_empty() {
+            let written = pin!(stream.write(output)).poll(context);
+            match written? {
+                Poll::Ready(0) => return Err(std::io::ErrorKind::WriteZero.into()),
+                Poll::Ready(count) => {
+                    output.advance(count);
+                    self.shard
+                        .common
+                        .clients
+                        .shared
+                        .statistics
+                        .add(Total::OutputBytes, count as u64);
+                    self.client.has_read(count);
+                    self.ahead.on_written();
+                }
+                Poll::Pending => return Ok(Poll::Pending),
+            }
+        }
+        if self.stream.unsent_bytes() > 0 {
+            return Ok(pin!(self.stream.flush()).poll(context)?);
+        }
+        Ok(Poll::Ready(()))
+    }
+
+    /// Waits until all of it should have arrived.
+    fn poll_last_pipeline(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        // The read reports the end of the stream, or an error.
+        if !matches!(ready!(self.stream.poll_has_more(context)), Ok(true)) {
+            return Poll::Ready(());
+        }
+        let read_at = self.last_read_at.get_or_insert_with(|| {
+            self.client.wake_after(LAST_PIPELINE_TIME);
+            Instant::now() + LAST_PIPELINE_TIME
+        });
+        if Instant::now() < *read_at {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
+    }
+
+    /// After a pipeline, waits for more input and then for its turn.
+    fn poll_queue(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.pipelined >= PIPELINE_OPERATIONS_MIN && !self.client.is_silent() {
+            // The read reports an error of the socket.
+            let _ = ready!(self.stream.poll_read_ready(context));
+            let (shard, operations) = (Rc::clone(&self.shard), self.pipelined);
+            self.queued.begin(async move { shard.pipelines.turn(operations).await });
+        }
+        self.queued.poll(context)
+    }
+
+    /// Waits among the subscribers if it has published much for them, or if much has come for it.
+    fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        loop {
+            ready!(self.delivery.poll(context));
+            let bytes = self.connection.message_bytes();
+            let operations = operations_of_messages(bytes);
+            // If much more has come during the wait, the turn is too short for it.
+            if operations > 2 * self.granted {
+                self.granted = operations;
+                let shard = Rc::clone(&self.shard);
+                self.delivery.begin(async move {
+                    let line = if bytes > SHORT_INBOX_BYTES {
+                        &shard.common.clients.behind[shard.number]
+                    } else {
+                        &shard.deliveries
+                    };
+                    line.turn(operations).await;
+                });
+            } else if *self.connection.lead_bytes() >= LEAD_BYTES_MAX {
+                *self.connection.lead_bytes() = 0;
+                let clients = Arc::clone(&self.shard.common.clients);
+                self.delivery.begin(async move { clients.let_subscribers_pass().await });
+            } else {
+                return Poll::Ready(());
+            }
+        }
+    }
+
+    /// Reads at most `memory_budget` bytes.
+    fn read(&mut self, context: &mut Context<'_>, memory_budget: usize) -> std::io::Result<Poll<usize>> {
+        if self.poll_queue(context).is_pending() {
+            return Ok(Poll::Pending);
+        }
+        let most = self.read_bytes.min(memory_budget);
+        self.input.reserve(most);
+        self.has_grown_to(self.input.len() + most);
+        let mut into = (&mut self.input).limit(most);
+        let Poll::Ready(count) = pin!(self.stream.read_buf(&mut into)).poll(context)? else {
+            return Ok(Poll::Pending);
+        };
+        if count >= self.read_bytes {
+            self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
+        } else if count < self.read_bytes / 4 {
+            self.read_bytes = (self.read_bytes / 2).max(READ_BYTES_MIN);
+        }
+        if count > 0 {
+            self.shard
+                .common
+                .clients
+                .shared
+                .statistics
+                .add(Total::InputBytes, count as u64);
+            self.shard.begin_turn();
+            let before = self.connection.in_flight();
+            self.receive();
+            self.pipelined = self.connection.in_flight().saturating_sub(before);
+        }
+        Ok(Poll::Ready(count))
+    }
+
+    fn receive(&mut self) {
+        let before = self.input.len();
+        let mut host = RespHost::new(&self.shard, &self.client, self.id);
+        self.connection.receive(&mut self.input, &mut host);
+        if self.input.len() < before {
+            host.note_served();
+        }
+        self.is_stalled = !self.connection.wants_input();
+        // A transaction is sent like one command, whose time does not begin anew with each part.
+        if self.input.len() < before && self.connection.queued_bytes() <= OWN_BYTES {
+            self.client.get_on();
+        }
+    }
+}

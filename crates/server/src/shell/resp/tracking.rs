@@ -1,0 +1,41 @@
+//! Makes the tracker's calls, by which a node learns which keys its clients must no longer cache.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use torc_frontends::resp::{Source, Ticket};
+
+use crate::shell::clients::Client;
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::shards::Shard;
+
+const AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// Follows each group while its bucket has tracking clients, for ever.
+pub async fn follow_changes(shard: Rc<Shard>) {
+    loop {
+        let source = std::future::poll_fn(|context| shard.common.clients.shared.tracker.poll_begun(context)).await;
+        tokio::task::spawn_local(follow(Rc::clone(&shard), source));
+    }
+}
+
+async fn follow(shard: Rc<Shard>, source: Source) {
+    let (clients, address) = (&shard.common.clients, SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
+    let (tracker, client) = (
+        &clients.shared.tracker,
+        Rc::new(Client::new(Arc::clone(clients), address)),
+    );
+    while let Some(call) = tracker.next_call(source) {
+        shard.begin_turn();
+        shard.request(call, Waiter::Client(Rc::clone(&client), Ticket(0)));
+        let Some(outcome) = client.unless_ended(client.outcome()).await else {
+            return;
+        };
+        client.holds(0);
+        if !tracker.on_outcome(source, &outcome, shard.ring().catalog()) {
+            tokio::time::sleep(AGAIN_AFTER).await;
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The clients that are served without a key or without TLS: those that must move before an exception can be removed.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use torc_frontends::http::api;
+
+use crate::shell::security::lock;
+
+/// Beyond this, the kind of client that left longest ago is forgotten.
+const KINDS_MAX: usize = 256;
+
+/// A user or none, an address, and whether it uses TLS.
+pub type Kind = (Option<Arc<str>>, IpAddr, bool);
+
+#[derive(Debug, Default)]
+pub struct Lacking(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
+
+/// Held by each connection of a kind, and so counts them. Dropping it notes the time.
+#[derive(Debug)]
+pub struct Connected(Arc<Mutex<Instant>>);
+
+impl Lacking {
+    /// `None` if there are too many kinds, and all of them are connected.
+    pub fn note(&self, kind: Kind) -> Option<Connected> {
+        let mut kinds = lock(&self.0);
+        if kinds.len() >= KINDS_MAX && !kinds.contains_key(&kind) {
+            let gone = kinds.iter().filter(|(_, left)| Arc::strong_count(left) == 1);
+            let oldest = gone.min_by_key(|(_, left)| *lock(left))?.0.clone();
+            kinds.remove(&oldest);
+        }
+        let left = kinds
+            .entry(kind)
+            .or_insert_with(|| Arc::new(Mutex::new(Instant::now())));
+        Some(Connected(Arc::clone(left)))
+    }
+
+    pub fn list(&self) -> Vec<api::Lacking> {
+        let row = |((user, host, tls), left): (&Kind, &Arc<Mutex<Instant>>)| {
+            let connections = Arc::strong_count(left) - 1;
+            api::Lacking {
+                user: user.as_deref().map(str::to_owned),
+                host: host.to_string(),
+                tls: *tls,
+                connections,
+                idle_seconds: if connections > 0 {
+                    0
+                } else {
+                    lock(left).elapsed().as_secs()
+                },
+            }
+        };
+        lock(&self.0).iter().map(row).collect()
+    }
+}
+
+impl Drop for Connected {
+    fn drop(&mut self) {
+        *lock(&self.0) = Instant::now();
+    }
+}

@@ -1,0 +1,50 @@
+//! Reloading certificates, tokens and passwords while the node runs. Their files are read again every ten seconds,
+//! and a file that has become unusable leaves its old content in force.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use torc_host::security::files::Files;
+
+use crate::shell::security::{Security, lock};
+
+/// How often the files are read again.
+const READ_EVERY: Duration = Duration::from_secs(10);
+
+impl Security {
+    pub(super) async fn keep_reading(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(READ_EVERY).await;
+            let security = Arc::clone(&self);
+            // A file may lie on a network's disk.
+            let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
+            let Ok(files) = read.await else { return };
+            let errors = self.take(files);
+            let told = std::mem::replace(&mut lock(&self.sources).errors, errors.clone());
+            for error in errors.iter().filter(|error| !told.contains(*error)) {
+                tracing::error!(error, "a file can't be used: what it held before stays in force");
+            }
+        }
+    }
+
+    /// Puts into force what could be read, and gives the errors of the rest.
+    pub(super) fn take(&self, files: Files) -> Vec<String> {
+        if !self.peer_trust().is_like(&files.peers) {
+            let tokens = files.peers.fingerprints.join(", ");
+            tracing::info!(tokens, "links between nodes are encrypted; the first token issues");
+            self.peers.send_replace(Arc::new(files.peers));
+        }
+        let mut sources = lock(&self.sources);
+        if let Some(passwords) = files.passwords.filter(|passwords| *passwords != sources.passwords) {
+            tracing::info!(count = passwords.len(), "the passwords are read");
+            sources.passwords = passwords;
+            self.publish_keys(&sources);
+        }
+        if let Some(own) = files.certificate {
+            sources.certificate = Some(own);
+        }
+        sources.names = files.names;
+        self.issue_if_due(&mut sources);
+        files.errors
+    }
+}

@@ -1,0 +1,98 @@
+//! The bound on connections that have not authenticated. One more than the limit replaces the oldest of the address
+//! that has the most, so a flood from one machine displaces only itself.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::oneshot;
+
+use crate::shell::security::lock;
+
+#[derive(Debug, Default)]
+pub struct Strangers(Mutex<Seats>);
+
+#[derive(Debug, Default)]
+struct Seats {
+    /// By address and then by age. A connection whose sender is dropped is replaced.
+    taken: BTreeMap<IpAddr, BTreeMap<u64, oneshot::Sender<Infallible>>>,
+    count: usize,
+    next: u64,
+}
+
+/// One connection's place. Dropping it frees the place.
+pub struct Seat {
+    strangers: Arc<Strangers>,
+    address: IpAddr,
+    number: u64,
+    /// Ends when a newer connection needs the place.
+    pub replaced: oneshot::Receiver<Infallible>,
+}
+
+impl Strangers {
+    pub fn seat(self: &Arc<Self>, address: IpAddr, seats_max: usize) -> Seat {
+        let mut seats = lock(&self.0);
+        if seats.count >= seats_max {
+            let oldest_of =
+                |(address, own): (&IpAddr, &BTreeMap<u64, _>)| Some((own.len(), *own.keys().next()?, *address));
+            let all = seats.taken.iter().filter_map(oldest_of);
+            if let Some((_, number, address)) = all.max_by_key(|&(count, number, _)| (count, u64::MAX - number)) {
+                seats.free(address, number);
+            }
+        }
+        let (number, (stays, replaced)) = (seats.next, oneshot::channel());
+        (seats.next, seats.count) = (number + 1, seats.count + 1);
+        seats.taken.entry(address).or_default().insert(number, stays);
+        Seat {
+            strangers: Arc::clone(self),
+            address,
+            number,
+            replaced,
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        lock(&self.0).count
+    }
+}
+
+impl Seats {
+    fn free(&mut self, address: IpAddr, number: u64) {
+        let Some(own) = self.taken.get_mut(&address) else {
+            return;
+        };
+        self.count -= usize::from(own.remove(&number).is_some());
+        if own.is_empty() {
+            self.taken.remove(&address);
+        }
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        lock(&self.strangers.0).free(self.address, self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    #[test]
+    fn a_flood_replaces_its_own_oldest_connections() {
+        let strangers = Arc::<Strangers>::default();
+        let mut seats = [1, 2, 2, 2, 2, 3].map(|host| strangers.seat([10, 0, 0, host].into(), 4));
+        let replaced = seats
+            .each_mut()
+            .map(|seat| seat.replaced.try_recv() == Err(TryRecvError::Closed));
+        assert_eq!(
+            (replaced, strangers.count()),
+            ([false, true, true, false, false, false], 4)
+        );
+        drop(seats);
+        assert_eq!(strangers.count(), 0);
+    }
+}

@@ -1,0 +1,207 @@
+//! The channel between a shard and the node's thread: commands one way and outcomes the other, in one batch per turn.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use http::Method;
+use tokio::sync::oneshot;
+use torc_core::access::Rights;
+use torc_core::base::time::{Now, Time};
+use torc_core::model::command::Command;
+use torc_frontends::http::{HttpReply, NodeRequest};
+
+use crate::shell::engine::bursts::TURN_INPUTS_MAX;
+use crate::shell::engine::returns::{Returns, Told};
+use crate::shell::engine::waiters::{Slots, Waiter, may_block};
+use crate::shell::node_api;
+use crate::shell::shared::Common;
+use crate::shell::state::Shell;
+use crate::shell::system::queues::{Handover, Turn};
+
+/// Most bytes of published messages on their way from all shards to the node's thread. Publishers don't wait for it.
+const PUBLISHED_BYTES_MAX: usize = 16 << 20;
+
+/// What a shard asks of the node's thread.
+#[derive(Debug)]
+enum Ask {
+    /// Since when it waits, and for which client; the outcome goes back to this slot.
+    Command(u32, Command, Time, SocketAddr),
+    /// Nobody waits for the blocking command of this slot any more.
+    Abandon(u32),
+    /// A channel and a message for the other nodes.
+    Publish(Bytes, Bytes),
+    /// A document that the node writes by itself.
+    Document(NodeRequest, Method, Rights, oneshot::Sender<HttpReply>),
+}
+
+/// What both ends share.
+#[derive(Debug, Default)]
+pub struct Channel {
+    asked: Handover<Ask>,
+    told: Handover<Told>,
+    /// Commands asked and not yet answered.
+    in_flight: AtomicUsize,
+}
+
+impl Channel {
+    /// Commands asked and not yet answered.
+    pub fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Acquire)
+    }
+}
+
+/// The shard's end.
+#[derive(Debug)]
+pub struct Near {
+    channel: Arc<Channel>,
+    common: Arc<Common>,
+    now: Cell<Now>,
+    waiters: RefCell<Slots<Waiter>>,
+    asks: Turn<Ask>,
+}
+
+impl Near {
+    pub fn new(channel: Arc<Channel>, common: Arc<Common>) -> Self {
+        Self {
+            channel,
+            now: Cell::new(common.clock.now()),
+            common,
+            waiters: RefCell::default(),
+            asks: Turn::default(),
+        }
+    }
+
+    /// Reads the clocks: at the start of every turn.
+    pub fn begin_turn(&self) {
+        self.now.set(self.common.clock.now());
+    }
+
+    /// The clocks of this turn.
+    pub fn now(&self) -> Now {
+        self.now.get()
+    }
+
+    /// Asks for a command to be run.
+    pub fn request(&self, command: Command, waiter: Waiter) {
+        self.channel.in_flight.fetch_add(1, Ordering::AcqRel);
+        let client = waiter.client();
+        if may_block(&command) {
+            waiter.blocks_as(self.waiters.borrow().next_number());
+        }
+        let slot = self.waiters.borrow_mut().insert(waiter);
+        self.asks.push(Ask::Command(slot, command, self.now().time, client));
+    }
+
+    /// Ends the wait of the blocking command in this slot.
+    pub fn abandon(&self, slot: u32) {
+        self.asks.push(Ask::Abandon(slot));
+    }
+
+    /// Passes a message on to the other nodes. False if too many wait.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        let waiting = &self.common.published_bytes;
+        let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
+        if has_room {
+            waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
+            self.asks.push(Ask::Publish(channel, message));
+        }
+        has_room
+    }
+
+    /// Asks for a document; `None` if the node is gone.
+    pub async fn document(&self, request: NodeRequest, method: Method, rights: Rights) -> Option<HttpReply> {
+        let (sender, receiver) = oneshot::channel();
+        self.asks.push(Ask::Document(request, method, rights, sender));
+        receiver.await.ok()
+    }
+
+    /// Hands over what was asked in each turn, for ever.
+    pub async fn hand_over(self: Rc<Self>) {
+        self.asks.hand_over(&self.channel.asked).await;
+    }
+
+    /// Gives each outcome to whoever waits for it, for ever.
+    pub async fn deliver(self: Rc<Self>) {
+        let mut told = Vec::new();
+        loop {
+            self.channel.told.take(&mut told).await;
+            self.begin_turn();
+            let count = told.len();
+            for Told { slot, outcome, share } in told.drain(..) {
+                let waiter = self.waiters.borrow_mut().take(slot);
+                match waiter {
+                    Some(waiter) => waiter.answer(outcome),
+                    None => tracing::error!(slot, "a request was answered for which nobody waits"),
+                }
+                // Its client accounts for it now.
+                drop(share);
+            }
+            self.channel.in_flight.fetch_sub(count, Ordering::AcqRel);
+        }
+    }
+}
+
+/// Passes the outcomes of each turn of the node's thread to the shard, for ever.
+pub async fn return_outcomes(returns: Rc<Returns>, channel: Arc<Channel>) {
+    returns.hand_over(&channel.told).await;
+}
+
+/// The node's end: runs what is asked, for ever.
+pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>) {
+    let mut asks = Vec::new();
+    loop {
+        channel.asked.take(&mut asks).await;
+        shell.engine.borrow_mut().begin_turn();
+        for (count, ask) in asks.drain(..).enumerate() {
+            if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
+                tokio::task::yield_now().await;
+                shell.engine.borrow_mut().begin_turn();
+            }
+            match ask {
+                Ask::Command(slot, command, since, client) => {
+                    let waiter = Waiter::Shard(Rc::clone(&returns), slot, client);
+                    shell.engine.borrow_mut().answer_or_request(command, waiter, since);
+                }
+                Ask::Abandon(slot) => {
+                    if let Some(number) = returns.take_blocked(slot) {
+                        shell.engine.borrow_mut().abandon(number);
+                    }
+                }
+                Ask::Publish(name, message) => {
+                    shell
+                        .common
+                        .published_bytes
+                        .fetch_sub(weight(&name, &message), Ordering::Relaxed);
+                    shell.engine.borrow_mut().publish(name, message);
+                }
+                Ask::Document(request, method, rights, sender) => {
+                    tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, rights, sender));
+                }
+            }
+        }
+        shell.publish();
+    }
+}
+
+fn weight(channel: &[u8], message: &[u8]) -> usize {
+    size_of::<Ask>() + channel.len() + message.len()
+}
+
+/// Writes a document, unless the client hangs up first.
+async fn answer(
+    shell: Rc<Shell>,
+    request: NodeRequest,
+    method: Method,
+    rights: Rights,
+    mut sender: oneshot::Sender<HttpReply>,
+) {
+    tokio::select! {
+        biased;
+        reply = node_api::answer(&shell, request, &method, &rights) => drop(sender.send(reply)),
+        () = sender.closed() => {}
+    }
+}

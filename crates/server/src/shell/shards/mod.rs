@@ -1,0 +1,286 @@
+//! A shard: the state that one thread's client connections share, and their route to the core.
+
+pub mod channel;
+pub mod watch_hub;
+mod watch_openings;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::Method;
+use tokio::sync::watch;
+use torc_core::access::{Keyring, Rights};
+use torc_core::base::id::BucketId;
+use torc_core::base::random::Random;
+use torc_core::base::time::Now;
+use torc_core::cluster::ring::Ring;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
+use torc_frontends::resp::ServerFacts;
+use torc_host::config::RESP_PORT;
+
+use crate::shell::clients::{Client, ROUND, Turns, timeouts};
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::node_api;
+use crate::shell::security::audit;
+use crate::shell::shared::Common;
+use crate::shell::state::Shell;
+use crate::shell::system::process;
+use channel::Near;
+use watch_hub::Hubs;
+
+/// How long a node that ceases to serve waits for a busy client's last command.
+const LAST_COMMAND_TIME: Duration = Duration::from_millis(500);
+
+/// How a shard reaches the core.
+pub enum Way {
+    /// The core runs on this thread.
+    Here(Rc<Shell>),
+    /// It runs on the node's thread.
+    Across(Rc<Near>),
+}
+
+/// A thread's share of a node's clients.
+pub struct Shard {
+    /// What all threads of the node share.
+    pub common: Arc<Common>,
+    /// Its pipelines that wait for their turn.
+    pub pipelines: Turns,
+    /// Its subscribers that wait for their turn and are not behind.
+    pub deliveries: Turns,
+    pub hubs: Hubs,
+    /// Which of the node's shards it is.
+    pub number: usize,
+    way: Way,
+    /// The last ring that it saw, and the subscription to the next.
+    ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
+    keyrings: RefCell<watch::Receiver<Arc<Keyring>>>,
+    random: RefCell<Random>,
+    /// The connections that it serves, by number.
+    clients: RefCell<BTreeMap<u64, Rc<Client>>>,
+}
+
+impl Shard {
+    pub fn new(common: Arc<Common>, number: usize, way: Way, seed: u64) -> Self {
+        let rings = common.rings();
+        Self {
+            ring: RefCell::new((common.ring(), rings)),
+            keyrings: RefCell::new(common.security.keyrings()),
+            common,
+            pipelines: Turns::default(),
+            deliveries: Turns::default(),
+            hubs: Hubs::default(),
+            number,
+            way,
+            random: RefCell::new(Random::new(seed)),
+            clients: RefCell::default(),
+        }
+    }
+
+    /// Reads the clocks: at the start of every turn.
+    pub fn begin_turn(&self) -> Now {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().begin_turn(),
+            Way::Across(near) => near.begin_turn(),
+        }
+        self.now()
+    }
+
+    /// The clocks of this turn.
+    pub fn now(&self) -> Now {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow().now(),
+            Way::Across(near) => near.now(),
+        }
+    }
+
+    /// The ring that the node acts on. This takes a lock only if the ring has changed.
+    pub fn ring(&self) -> Arc<Ring> {
+        let (ring, rings) = &mut *self.ring.borrow_mut();
+        if rings.has_changed().unwrap_or(false) {
+            *ring = Arc::clone(&rings.borrow_and_update());
+        }
+        Arc::clone(ring)
+    }
+
+    /// 64 random bits.
+    pub fn random(&self) -> u64 {
+        self.random.borrow_mut().next_u64()
+    }
+
+    /// Starts a client's command. The answer goes to `waiter`, perhaps before this returns.
+    pub fn request(&self, command: Command, waiter: Waiter) {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().request(command, waiter),
+            Way::Across(near) => near.request(command, waiter),
+        }
+    }
+
+    /// Ends the wait of the client's blocking command, if it has one. The outcome comes soon.
+    pub fn abandon(&self, client: &Client) {
+        let Some(number) = client.blocked.take() else { return };
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().abandon(number),
+            Way::Across(near) => near.abandon(number),
+        }
+    }
+
+    /// Passes a message to the other nodes. False if the queue is full.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        match &self.way {
+            Way::Here(shell) => {
+                shell.engine.borrow_mut().publish(channel, message);
+                true
+            }
+            Way::Across(near) => near.publish(channel, message),
+        }
+    }
+
+    /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a
+    /// [`Self::request`].
+    pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().answer_now(command),
+            Way::Across(_) => None,
+        }
+    }
+
+    /// Passes a string that is in this thread's reach to the caller without copying it. False if the read must be a
+    /// [`Self::request`].
+    pub fn show_now(
+        &self,
+        bucket: BucketId,
+        key: &[u8],
+        options: &Options,
+        show: &mut dyn FnMut(Option<&Bytes>),
+    ) -> bool {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().show_now(bucket, key, options, show),
+            Way::Across(_) => false,
+        }
+    }
+
+    /// Prefetches keys that the next commands will probably name. That helps only on the thread that holds the records.
+    pub fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
+        if let Way::Here(shell) = &self.way {
+            let engine = shell.engine.borrow();
+            engine.node().look_ahead(bucket, keys, engine.store());
+        }
+    }
+
+    /// Answers an admin or status request.
+    pub async fn document(&self, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
+        match &self.way {
+            Way::Here(shell) => node_api::answer(shell, request, method, rights).await,
+            Way::Across(near) => {
+                let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
+                near.document(request, method.clone(), rights.clone())
+                    .await
+                    .unwrap_or_else(gone)
+            }
+        }
+    }
+
+    /// What INFO, CONFIG GET and CLIENT LIST say.
+    pub fn facts(&self) -> ServerFacts {
+        if let Way::Here(shell) = &self.way {
+            shell.publish();
+            shell.publish_store();
+        }
+        let common = &self.common;
+        ServerFacts {
+            version: env!("CARGO_PKG_VERSION").into(),
+            node: common.config.name.clone(),
+            process_id: std::process::id(),
+            host: common.config.host.clone(),
+            idle_seconds_max: common.config.limits.idle_seconds_max,
+            keepalive_seconds: timeouts::KEEPALIVE_TIME.as_secs(),
+            port: common.config.base_port + RESP_PORT,
+            uptime_seconds: common.started.elapsed().as_secs(),
+            run_id: common.clients.run_id.clone(),
+            used_memory_bytes: process::resident_bytes(),
+            peak_memory_bytes: process::peak_resident_bytes(),
+            connections_max: common.clients.max(),
+            memory_bytes_max: common.config.memory_max.0,
+            expired_keys: common.expired_keys.load(Ordering::Relaxed),
+            evicted_keys: common.evicted_keys.load(Ordering::Relaxed),
+            connections: common.clients.counts().0,
+            clients: common.clients.redis(),
+            blocked_clients: common.clients.blocked.load(Ordering::Relaxed),
+            disk_bytes: common.disk_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
+        let client = Rc::new(Client::new(Arc::clone(&self.common.clients), address));
+        if !self.common.is_serving() {
+            client.end();
+        }
+        self.clients.borrow_mut().insert(id, Rc::clone(&client));
+        client
+    }
+
+    pub fn remove(&self, id: u64) {
+        self.clients.borrow_mut().remove(&id);
+    }
+
+    /// Ends connections that take too long, for ever.
+    pub async fn watch(self: Rc<Self>) {
+        loop {
+            tokio::time::sleep(ROUND).await;
+            let clients = &self.common.clients;
+            let is_short = clients.memory_budget.is_short();
+            for (&id, client) in &*self.clients.borrow() {
+                if let Some(state) = client.pass_round(clients, is_short) {
+                    tracing::debug!(client = id, state = state.name(), "a client's connection took too long");
+                }
+            }
+        }
+    }
+
+    /// Gives connections the grants that their users have gained, and closes those whose key or grant is revoked. Each
+    /// turn of a Redis connection begins so: once a node has confirmed a change, no command runs under the old grants.
+    pub fn follow_keys(&self) {
+        let mut keyrings = self.keyrings.borrow_mut();
+        if !keyrings.has_changed().unwrap_or(false) {
+            return;
+        }
+        let keyring = Arc::clone(&keyrings.borrow_and_update());
+        for client in self.clients.borrow().values() {
+            if let Err(revoked) = client.caller.follow(&keyring) {
+                let why = "its key or one of its grants is revoked";
+                audit::write(&revoked, client.address(), "close the connection", why);
+                client.cut();
+            }
+        }
+    }
+
+    /// The same for connections that wait or listen, for ever.
+    pub async fn keep_following_keys(self: Rc<Self>) {
+        let mut changes = self.common.security.keyrings();
+        while changes.changed().await.is_ok() {
+            self.follow_keys();
+        }
+    }
+
+    /// Ends all connections whenever the node ceases to serve.
+    pub async fn stop(self: Rc<Self>) {
+        let mut stages = self.common.stages();
+        while stages.changed().await.is_ok() {
+            if !self.common.is_serving() {
+                let clients = Vec::from_iter(self.clients.borrow().values().map(Rc::downgrade));
+                let open = || clients.iter().filter_map(Weak::upgrade);
+                open().for_each(|client| client.send_away());
+                tokio::time::sleep(LAST_COMMAND_TIME).await;
+                open().for_each(|client| client.end());
+            }
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The results of the background health checks, kept until somebody asks for the findings.
+
+use std::sync::Arc;
+use std::time::{Instant, SystemTime};
+
+use tokio::sync::watch;
+use torc_frontends::http::api::Finding;
+
+use crate::shell::measures::trends;
+
+/// What findings need beyond the node's present state.
+#[derive(Debug, Default)]
+pub struct Health {
+    pub counters: trends::Watch,
+    pub target: Target,
+    /// Why this node could not begin the backup that is due.
+    pub why_no_backup: Option<String>,
+    /// Why ports that the settings ask for are not open.
+    pub closed_ports: Vec<String>,
+    pub checkup: Option<Running>,
+}
+
+/// What the last looks at the target have found.
+#[derive(Clone, Debug, Default)]
+pub struct Target {
+    pub why_unusable: Option<String>,
+    /// Why the last request to it has failed.
+    pub why_unreadable: Option<String>,
+    pub why_undeleted: Option<String>,
+    /// The ID of the last good backup, and why this node could not restore it.
+    pub lost: Option<(Arc<str>, String)>,
+    /// The path of that backup's manifest, and the age of the file of keys with which this node has opened it.
+    pub opened: Option<(String, Option<SystemTime>)>,
+}
+
+/// The checks that run, or their result until it is fetched. Only one run goes on at a time.
+pub type Running = watch::Receiver<Option<Checked>>;
+
+#[derive(Clone, Debug)]
+pub struct Checked {
+    pub at: Instant,
+    pub findings: Vec<Finding>,
+    /// What stands for `backup.key_file`; `None` if that can't be read.
+    pub key_id: Option<String>,
+}

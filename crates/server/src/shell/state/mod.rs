@@ -1,0 +1,57 @@
+//! The state that the tasks of the node's thread share. What other threads see too is in `shared.rs`.
+
+mod autoscaler;
+pub mod health;
+pub mod relays;
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use torc_core::base::time::Time;
+use torc_frontends::http::FaultSet;
+
+use crate::shell::engine::Engine;
+use crate::shell::measures::history;
+use crate::shell::shared::Common;
+use relays::Relays;
+
+/// How long a peer's refusal is remembered, in milliseconds: longer than the pause between two dials.
+const TURNED_AWAY_MS: u64 = 10_000;
+
+/// Everything that the tasks of the node's thread share.
+pub struct Shell {
+    pub common: Arc<Common>,
+    pub engine: RefCell<Engine>,
+    pub faults: RefCell<FaultSet>,
+    pub health: RefCell<health::Health>,
+    pub history: RefCell<history::History>,
+    pub scaling: RefCell<autoscaler::Scaling>,
+    /// If the node was alone at its start, and `join` names others.
+    pub join_warning: Option<String>,
+    /// When a peer last refused this node's handshake, and its reason.
+    pub turned_away: RefCell<Option<(Time, String)>>,
+    pub relays: Relays,
+}
+
+impl Shell {
+    /// The reason given by a peer that has refused this node's handshake in the last seconds.
+    pub fn why_turned_away(&self) -> Option<String> {
+        let (at, why) = self.turned_away.borrow().clone()?;
+        (at.ms_until(self.common.clock.time()) < TURNED_AWAY_MS).then_some(why)
+    }
+
+    /// Publishes to all threads the facts that any of them may be asked for.
+    pub fn publish(&self) {
+        let engine = self.engine.borrow();
+        let stats = engine.node().stats();
+        self.common.expired_keys.store(stats.expired_keys, Ordering::Relaxed);
+        self.common.evicted_keys.store(stats.evicted_keys, Ordering::Relaxed);
+    }
+
+    /// The same for the store, whose size takes a disk access to find.
+    pub fn publish_store(&self) {
+        let bytes = self.engine.borrow().store().stats().disk_bytes;
+        self.common.disk_bytes.store(bytes, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,15 @@
+//! Random seeds from the operating system.
+
+/// A number unique to this boot: it seeds ids, actor epochs and back-offs.
+pub fn seed() -> u64 {
+    let mut bytes = [0_u8; 8];
+    getrandom::fill(&mut bytes).map_or_else(
+        |_| {
+            u64::from(std::process::id())
+                ^ std::time::SystemTime::UNIX_EPOCH
+                    .elapsed()
+                    .map_or(0, |since| since.as_nanos() as u64)
+        },
+        |_| u64::from_le_bytes(bytes),
+    )
+}

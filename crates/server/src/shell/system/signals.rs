@@ -1,0 +1,58 @@
+//! What asks a node to stop: SIGTERM, SIGINT, or the exit of the process that started it.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+
+/// How long a node may take to end.
+pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
+/// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two
+/// seconds.
+const ORPHAN_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// What can ask a node to stop.
+pub struct Stop {
+    terminate: Signal,
+    interrupt: Signal,
+    parent: mpsc::UnboundedReceiver<()>,
+    /// Without a parent to watch, the channel must stay open.
+    _sender: mpsc::UnboundedSender<()>,
+}
+
+impl Stop {
+    /// Listens from now on.
+    ///
+    /// # Errors
+    /// If the signal handlers can't be installed.
+    pub fn listen(ends_with_parent: bool) -> anyhow::Result<Self> {
+        let (sender, parent) = mpsc::unbounded_channel();
+        if ends_with_parent {
+            let sender = sender.clone();
+            let watch = move || {
+                // Reads to the end, which comes when the parent is gone, however it ended.
+                drop(std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink()));
+                // Nobody listens any more if the node is stopping already.
+                let _ = sender.send(());
+            };
+            let thread = std::thread::Builder::new().name("parent".into());
+            thread.spawn(watch).context("cannot watch the parent")?;
+        }
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+            parent,
+            _sender: sender,
+        })
+    }
+
+    /// Waits for the first of them; says which it was, and how long the node may take to end.
+    pub async fn asked(&mut self) -> (&'static str, Duration) {
+        tokio::select! {
+            _ = self.terminate.recv() => ("SIGTERM", DRAIN_TIME_MAX),
+            _ = self.interrupt.recv() => ("SIGINT", DRAIN_TIME_MAX),
+            _ = self.parent.recv() => ("the process that started it has ended", ORPHAN_DRAIN_TIME_MAX),
+        }
+    }
+}
