@@ -14,7 +14,7 @@ use crate::client::failover::Nodes;
 use crate::client::wrong_port;
 use crate::failure::Failure;
 use crate::flags::values;
-use crate::session::global_args::Common;
+use crate::session::global_args::GlobalArgs;
 use crate::session::{Session, namesakes};
 
 /// Makes the command read paths, times and sizes as all others do.
@@ -34,15 +34,15 @@ pub fn with_usual_values(command: clap::Command) -> clap::Command {
 ///
 /// # Errors
 /// What kept it from starting.
-pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
-    let profile = match common.profile() {
+pub fn run(mut args: BenchArgs, global: &GlobalArgs) -> anyhow::Result<ExitCode> {
+    let profile = match global.profile() {
         Ok(profile) => profile,
-        Err(failure) => return Ok(failure.report(common.json)),
+        Err(failure) => return Ok(failure.report(global.json)),
     };
     let mut is_tls = profile.is_tls;
     let flag = if args.http.is_empty() { "--addr" } else { "--http" };
     if args.resp.is_empty() && args.http.is_empty() {
-        let endpoints = common.endpoints(&profile);
+        let endpoints = global.endpoints(&profile);
         let (last, others) = endpoints.split_last().expect("there is an address");
         let served = others.iter().find(|endpoint| endpoint.address().is_some_and(is_served));
         let endpoint = served.unwrap_or(last);
@@ -54,7 +54,7 @@ pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
         is_tls = matches!(endpoint, Endpoint::Tls(_));
     }
     if let Err(failure) = preflight(&args, is_tls, &profile.credentials) {
-        return Ok(failure.reworded(|why| why.replace("--addr", flag)).report(common.json));
+        return Ok(failure.reworded(|why| why.replace("--addr", flag)).report(global.json));
     }
     let login = Login {
         tls: is_tls.then(|| profile.credentials.tls()).transpose()?,

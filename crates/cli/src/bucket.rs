@@ -14,7 +14,7 @@ use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsV
 use torc_host::config::ByteSize;
 use torc_host::escaping::one_line;
 
-use crate::client::paths::path;
+use crate::client::paths::bucket_path;
 use crate::cluster;
 use crate::failure::{Failure, Intent};
 use crate::flags::consent::Consent;
@@ -153,7 +153,7 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             Ok(())
         }
         BucketCommand::Show { name } => {
-            let bucket = session.json_of(&path(name))?;
+            let bucket = session.json_of(&bucket_path(name))?;
             show(&bucket, session)?;
             if !session.json {
                 show_groups(dynamodb::named_by(name).map_or(name.as_str(), |_| POOL), session)?;
@@ -181,14 +181,14 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             Ok(())
         }
         BucketCommand::Drop { name, consent } => {
-            session.json_of(&path(name))?;
+            session.json_of(&bucket_path(name))?;
             consent.ask(
                 &format!("Delete bucket '{name}' and all its records for good?"),
                 session.json,
             )?;
             match dynamodb::named_by(name) {
                 Some(table) => dynamodb::delete(table, session)?,
-                None => drop(session.send(Intent::Change, Method::DELETE, &path(name), &[], &Value::Null)?),
+                None => drop(session.send(Intent::Change, Method::DELETE, &bucket_path(name), &[], &Value::Null)?),
             }
             session.tell(&json!({ "dropped": name }), &format!("bucket '{name}' is dropped"));
             Ok(())
@@ -228,7 +228,7 @@ fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<
 }
 
 fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
-    let (target, headers) = (path(&settings.name), [(condition, "*")]);
+    let (target, headers) = (bucket_path(&settings.name), [(condition, "*")]);
     let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings.body()))?;
     show(&bucket, session)?;
     let BucketView {

@@ -12,7 +12,7 @@ use crate::export_import::{export, import};
 use crate::keys::{delete, get, inspect, list, lock, put, watch};
 use crate::node::{background, status};
 use crate::security::{tls, user};
-use crate::session::global_args::Common;
+use crate::session::global_args::GlobalArgs;
 use crate::session::{Session, namesakes};
 use crate::{backup, console, load};
 
@@ -65,14 +65,14 @@ pub enum Command {
     Lock(lock::LockCommand),
 }
 
-pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
-    let profile = match common.profile() {
+pub fn run(command: Command, global: &GlobalArgs) -> anyhow::Result<ExitCode> {
+    let profile = match global.profile() {
         Ok(profile) => profile,
-        Err(failure) => return Ok(failure.report(common.json)),
+        Err(failure) => return Ok(failure.report(global.json)),
     };
-    let nodes = Nodes::new(common.endpoints(&profile), &profile.credentials, common.json)?;
-    let mut session = Session::new(nodes, common.json);
-    session.search = common.search(&profile);
+    let nodes = Nodes::new(global.endpoints(&profile), &profile.credentials, global.json)?;
+    let mut session = Session::new(nodes, global.json);
+    session.search = global.search(&profile);
     let bucket = bucket_of(&command);
     let result = match command {
         Command::Get(args) => get::run(&args, &mut session),
@@ -102,9 +102,9 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
                 && session.search.is_some()
                 && address::is_unused(session.nodes.endpoint()) =>
         {
-            (failure.with_advice("`torc dev` starts a cluster on this machine")).report(common.json)
+            (failure.with_advice("`torc dev` starts a cluster on this machine")).report(global.json)
         }
-        Err(failure) => namesakes::explain(failure, bucket.as_deref(), &mut session).report(common.json),
+        Err(failure) => namesakes::explain(failure, bucket.as_deref(), &mut session).report(global.json),
     })
 }
 
@@ -119,7 +119,10 @@ pub fn bucket_of(command: &Command) -> Option<String> {
         Command::Inspect(args) => args.bucket.clone(),
         Command::Export(args) => args.bucket.clone(),
         Command::Import(args) => args.bucket.clone(),
-        Command::Load(args) => args.bucket_and_path().0,
+        Command::Load(args) => {
+            let (bucket, _) = args.bucket_and_path();
+            bucket
+        }
         Command::Lock(command) => Some(command.bucket().to_owned()),
         Command::Bucket(BucketCommand::Show { name } | BucketCommand::Drop { name, .. }) => Some(name.clone()),
         Command::Bucket(BucketCommand::Set(settings)) => Some(settings.name.clone()),

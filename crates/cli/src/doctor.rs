@@ -22,7 +22,7 @@ use crate::client::failover::Nodes;
 use crate::failure::{CallError, Failure};
 use crate::session::Session;
 use crate::session::findings::{Findings, some_of};
-use crate::session::global_args::Common;
+use crate::session::global_args::GlobalArgs;
 use crate::session::members::{Members, alive};
 use crate::terminal::print_line;
 
@@ -49,26 +49,26 @@ pub struct Diagnosis {
     findings: Findings,
 }
 
-pub fn run(args: &DoctorArgs, common: &Common) -> ExitCode {
-    let profile = match common.profile() {
+pub fn run(args: &DoctorArgs, global: &GlobalArgs) -> ExitCode {
+    let profile = match global.profile() {
         Ok(profile) => profile,
-        Err(failure) => return failure.report(common.json),
+        Err(failure) => return failure.report(global.json),
     };
     // A file that this account may not see is there all the same.
     let installed = Some(Path::new(INSTALLED_CONFIG)).filter(|path| path.try_exists().unwrap_or(true));
-    let names_cluster = !common.addr.is_empty() || !profile.endpoints.is_empty();
+    let names_cluster = !global.addr.is_empty() || !profile.endpoints.is_empty();
     let mut diagnosis = Diagnosis::default();
     let endpoints = match args.config.as_deref().or(installed) {
         Some(path) => match diagnosis.check_machine(path, true) {
-            _ if names_cluster => common.endpoints(&profile),
+            _ if names_cluster => global.endpoints(&profile),
             own => Vec::from_iter(own),
         },
-        None => common.endpoints(&profile),
+        None => global.endpoints(&profile),
     };
     if !endpoints.is_empty() {
         diagnosis.check_cluster(endpoints, &profile.credentials);
     }
-    match common.json {
+    match global.json {
         true => print_line(&diagnosis.json().to_string()),
         false => diagnosis.print(),
     }

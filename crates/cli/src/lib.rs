@@ -25,5 +25,5 @@ pub mod setup;
 mod terminal;
 
 pub use security::token;
-pub use session::global_args::Common;
+pub use session::global_args::GlobalArgs;
 pub use terminal::print_line;

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use torc_cli::help::{manuals, synonyms};
-use torc_cli::{Common, dev, doctor, print_line, setup, token};
+use torc_cli::{GlobalArgs, dev, doctor, print_line, setup, token};
 use torc_host::config::flags::ServeArgs;
 use torc_host::escaping;
 
@@ -22,7 +22,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(name = "torc", version = version(), subcommand_required = true, arg_required_else_help = true)]
 struct Torc {
     #[command(flatten)]
-    common: Common,
+    global: GlobalArgs,
     #[command(subcommand)]
     task: Task,
 }
@@ -110,18 +110,18 @@ fn main() -> ExitCode {
     let matches = command()
         .try_get_matches()
         .unwrap_or_else(|error| synonyms::suggest(without_passwords(error), &command()).exit());
-    let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    common.prefer_flags(&matches);
+    let Torc { mut global, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    global.prefer_flags(&matches);
     let result = match task {
-        Task::Dev(args) => dev::run(&args, common.json),
-        Task::Serve(args) => serve::run(&args, common.json),
-        Task::Setup(args) => setup::run(&args, &matches, common.json),
-        Task::Doctor(args) => Ok(doctor::run(&args, &common)),
+        Task::Dev(args) => dev::run(&args, global.json),
+        Task::Serve(args) => serve::run(&args, global.json),
+        Task::Setup(args) => setup::run(&args, &matches, global.json),
+        Task::Doctor(args) => Ok(doctor::run(&args, &global)),
         #[cfg(target_os = "linux")]
-        Task::Bench(args) => torc_cli::bench::run(args, &common),
-        Task::Client(command) => torc_cli::command::run(command, &common),
-        Task::Token(command) => token::run(&command, common.json),
-        Task::Version => Ok(print_version(common.json)),
+        Task::Bench(args) => torc_cli::bench::run(args, &global),
+        Task::Client(command) => torc_cli::command::run(command, &global),
+        Task::Token(command) => token::run(&command, global.json),
+        Task::Version => Ok(print_version(global.json)),
         Task::Completions { shell } => Ok(manuals::completions(shell, command())),
         Task::Manpages { dir } => manuals::manpages(&dir, command()),
         Task::Rollout(args) => kubernetes::rollout::run(&args),
@@ -129,7 +129,7 @@ fn main() -> ExitCode {
     logging::flush();
     result.unwrap_or_else(|error| {
         let message = format!("{error:#}");
-        if common.json {
+        if global.json {
             let error = serde_json::json!({"error": "failed", "message": message, "outcome": "not_applied"});
             logging::last_words(error.to_string());
         } else {

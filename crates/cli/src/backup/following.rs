@@ -13,7 +13,7 @@ use crate::failure::{self, Failure, UNKNOWN};
 use crate::session::Session;
 use crate::terminal::note;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 const LINE_EVERY: Duration = Duration::from_secs(5);
 /// A node may restart meanwhile.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> 
     let bar = (std::io::stderr().is_terminal() && !session.json).then(ProgressBar::new_spinner);
     let mut line_at = Instant::now() + LINE_EVERY;
     let ended = loop {
-        let job = look(session, number);
+        let job = read_job(session, number);
         let Some(job) = job
             .as_ref()
             .ok()
@@ -38,7 +38,7 @@ pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> 
             }
             None => {}
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(CHECK_EVERY);
     };
     bar.inspect(ProgressBar::finish_and_clear);
     let job = ended.map_err(|why| Failure {
@@ -58,7 +58,7 @@ pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> 
     Ok(())
 }
 
-fn look(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
+fn read_job(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
     let began = Instant::now();
     let read = || {
         let jobs = session.read::<BackupStatus>(STATUS)?.jobs;

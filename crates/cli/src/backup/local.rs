@@ -18,9 +18,9 @@ use torc_host::files::secrets;
 use crate::failure::Failure;
 use crate::session::Session;
 use crate::setup;
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) fn list(config: &Path) -> Result<BackupsView, Failure> {
     at_target(config, async |archive| archive::list(&archive, None).await)
@@ -38,10 +38,10 @@ pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -
         );
         let rate = request.bytes_per_second.unwrap_or(0);
         let worker = Worker::new(archive, rate, Arc::clone(&counted), mpsc::unbounded_channel().0);
-        let mut progress = Progress::new("verified", Some(manifest.records()));
+        let mut progress = ProgressMeter::new("verified", Some(manifest.records()));
         let mut work = std::pin::pin!(torc_backup::verify(&worker, &manifest, false));
         loop {
-            let ended = tokio::time::timeout(LOOK_EVERY, &mut work).await;
+            let ended = tokio::time::timeout(CHECK_EVERY, &mut work).await;
             let more = counted.lock().unwrap_or_else(PoisonError::into_inner).records - progress.records();
             progress.add(more, more);
             if let Ok(verdict) = ended {
@@ -60,8 +60,8 @@ fn at_target<T>(config: &Path, work: impl AsyncFnOnce(Archive) -> torc_backup::R
         Config::load(Some(config), |_| {}).map_err(|problems| Failure::local("bad_config", problems.to_string()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::local("failed", error.to_string()))?;
-    let patience = Duration::from_secs(config.backup.patience_seconds).min(3 * archive::REQUEST_PATIENCE);
-    let done = runtime.block_on(async { work(archive::open(&config.backup, patience)?).await });
+    let time_max = Duration::from_secs(config.backup.patience_seconds).min(3 * archive::REQUEST_TIME_MAX);
+    let done = runtime.block_on(async { work(archive::open(&config.backup, time_max)?).await });
     runtime.shutdown_background();
     done.map_err(|error| Failure::local("failed", error.to_string()))
 }

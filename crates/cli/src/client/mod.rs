@@ -24,7 +24,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
 /// A watch gets an event every 5 s, and a failure within 20 s.
 pub const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
 /// The timeout of a liveness probe.
-const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
+const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A connection to one node, made when it is first needed.
 pub struct Client {
@@ -71,7 +71,7 @@ impl Client {
 
     /// Shortens the wait for the next answers to this time, but not below what a sound node may need.
     pub fn give_up_within(&mut self, time: Duration) {
-        self.answer_time_max = time.clamp(LOOK_TIME_MAX, ANSWER_TIME_MAX);
+        self.answer_time_max = time.clamp(PROBE_TIME_MAX, ANSWER_TIME_MAX);
     }
 
     /// Sends a request and waits for its answer.
@@ -101,7 +101,7 @@ impl Client {
                 None => {
                     // A frozen node accepts connections, and a write sent to it could not be retried on another node.
                     if *has_others {
-                        look_at(endpoint, credentials).await?;
+                        check_alive(endpoint, credentials).await?;
                     }
                     connect(endpoint, credentials).await?
                 }
@@ -156,7 +156,7 @@ impl Client {
     pub fn probe(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
         let client = Self::new(endpoint, credentials).map_err(|error| CallError::NotSent(error.to_string()))?;
         client.runtime.block_on(async {
-            let answer = timeout(LOOK_TIME_MAX, get(endpoint, credentials, target)).await;
+            let answer = timeout(PROBE_TIME_MAX, get(endpoint, credentials, target)).await;
             answer.unwrap_or_else(|_| Err(CallError::Lost(silence(endpoint))))
         })
     }
@@ -168,12 +168,12 @@ async fn get(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Re
 }
 
 fn silence(endpoint: &Endpoint) -> String {
-    format!("{endpoint} gave no answer in {} s", LOOK_TIME_MAX.as_secs())
+    format!("{endpoint} gave no answer in {} s", PROBE_TIME_MAX.as_secs())
 }
 
 /// Fails unless the node answers at all. The caller's request is not sent then.
-async fn look_at(endpoint: &Endpoint, credentials: &Credentials) -> Result<(), CallError> {
-    match timeout(LOOK_TIME_MAX, get(endpoint, credentials, "/healthz")).await {
+async fn check_alive(endpoint: &Endpoint, credentials: &Credentials) -> Result<(), CallError> {
+    match timeout(PROBE_TIME_MAX, get(endpoint, credentials, "/healthz")).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(CallError::Lost(why))) => Err(match wrong_port::of_loss(endpoint, why).await {
             CallError::Lost(why) => CallError::NotSent(why),
@@ -187,8 +187,8 @@ async fn look_at(endpoint: &Endpoint, credentials: &Credentials) -> Result<(), C
 /// Tells a node that hangs from one that works on a long request.
 async fn until_silent(endpoint: &Endpoint, credentials: &Credentials) -> String {
     loop {
-        sleep(LOOK_TIME_MAX).await;
-        if let Err(why) = look_at(endpoint, credentials).await {
+        sleep(PROBE_TIME_MAX).await;
+        if let Err(why) = check_alive(endpoint, credentials).await {
             return why.to_string();
         }
     }

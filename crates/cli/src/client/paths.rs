@@ -12,6 +12,6 @@ pub fn record_path(bucket: &str, key: &str) -> String {
 }
 
 /// The path of a bucket's settings.
-pub fn path(name: &str) -> String {
+pub fn bucket_path(name: &str) -> String {
     format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
 }

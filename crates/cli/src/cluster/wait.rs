@@ -54,7 +54,7 @@ impl Watch {
         self.0.iter().flat_map(listed)
     }
 
-    fn look(&mut self, session: &mut Session) -> Result<&ClusterView, Failure> {
+    fn refresh(&mut self, session: &mut Session) -> Result<&ClusterView, Failure> {
         let members = Members::of(session);
         let of_others = || self.members().find_map(|node| members.read(node, "/v1/cluster").ok());
         let cluster = session.cluster().or_else(|failure| of_others().ok_or(failure))?;
@@ -66,14 +66,14 @@ impl Watch {
         &mut self,
         started: Instant,
         timeout: Duration,
-        progress: &mut Progress,
+        progress: &mut WaitProgress,
         session: &mut Session,
     ) -> Result<ClusterView, Failure> {
         loop {
             if !timeout.is_zero() {
                 session.nodes.give_up_within(timeout.saturating_sub(started.elapsed()));
             }
-            match self.look(session) {
+            match self.refresh(session) {
                 Err(why) if started.elapsed() < timeout && session.may_come_up(&why) => {
                     progress.show(0, || why.message().to_owned());
                 }
@@ -85,7 +85,7 @@ impl Watch {
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(None));
+    let (started, mut progress, mut watch) = (Instant::now(), WaitProgress::new(), Watch(None));
     let is_late = || started.elapsed() >= args.timeout;
     loop {
         let cluster = &watch.look_until(started, args.timeout, &mut progress, session)?;
@@ -121,7 +121,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
 }
 
 pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Session) -> Result<(), Failure> {
-    let mut progress = Progress::new();
+    let mut progress = WaitProgress::new();
     // By id: a new node may take a name as soon as it is free.
     let named = watch.members().filter(|node| names.contains(&node.name));
     let ids: Vec<String> = named.map(|node| node.id.clone()).collect();
@@ -129,7 +129,7 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // the list.
     let mut lost: Vec<NodeRow> = Vec::new();
     loop {
-        let cluster = match watch.look(session) {
+        let cluster = match watch.refresh(session) {
             Ok(cluster) => cluster,
             Err(_) if have_left_here(names, session) => break,
             Err(failure) => return Err(failure.with_advice("the change goes on without this command")),
@@ -197,7 +197,7 @@ pub(super) enum Stopping<'a> {
 }
 
 pub(super) fn may_stop(stopping: Stopping<'_>, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress) = (Instant::now(), Progress::new());
+    let (started, mut progress) = (Instant::now(), WaitProgress::new());
     let cluster = Watch(None).look_until(started, timeout, &mut progress, session)?;
     let (name, path, mut nodes) = match stopping {
         Stopping::Node(name) => {
@@ -329,7 +329,7 @@ fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> L
 }
 
 /// The wait's progress, on stderr: a bar on a terminal, a plain line every few seconds elsewhere.
-struct Progress {
+struct WaitProgress {
     bar: Option<ProgressBar>,
     /// The most that ever was left.
     most: u64,
@@ -337,7 +337,7 @@ struct Progress {
     due: Instant,
 }
 
-impl Progress {
+impl WaitProgress {
     fn new() -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("[{bar:30}] {percent:>3} % {wide_msg}");
@@ -372,7 +372,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for WaitProgress {
     fn drop(&mut self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();

@@ -21,7 +21,7 @@ use torc_host::config::{RedisMode, home};
 use torc_host::data_dir::owners;
 
 use crate::client::address::BASE_PORT;
-use plan::Plan;
+use plan::ClusterPlan;
 use supervisor::Supervisor;
 
 /// How long a node may take to stop before it is killed.
@@ -107,6 +107,6 @@ pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     if args.add {
         return runtime.block_on(control::add(args, as_json));
     }
-    let plan = Plan::make(args)?;
+    let plan = ClusterPlan::make(args)?;
     runtime.block_on(Supervisor::new(plan, args.restart).run(args, as_json))
 }

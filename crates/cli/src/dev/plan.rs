@@ -41,7 +41,7 @@ pub struct NodePlan {
 
 /// The cluster that is to run.
 #[derive(Debug)]
-pub struct Plan {
+pub struct ClusterPlan {
     /// Where everything lives.
     pub dir: PathBuf,
     /// The directory is ours to remove at the end.
@@ -105,7 +105,7 @@ impl NodePlan {
     }
 }
 
-impl Plan {
+impl ClusterPlan {
     /// Checks everything that could go wrong before a process starts, and writes the configuration files.
     pub fn make(args: &DevArgs) -> anyhow::Result<Self> {
         let (dir, temporary) = match &args.dir {

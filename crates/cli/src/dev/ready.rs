@@ -26,7 +26,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// What is still missing at `give_up`.
 pub async fn is_ready(nodes: &[Entry], give_up: Instant) -> anyhow::Result<bool> {
     for node in nodes {
-        match look_at(node, nodes).await {
+        match check_alive(node, nodes).await {
             Ok(()) => {}
             Err(_) if Instant::now() < give_up => return Ok(false),
             Err(why) => bail!("{} is not ready after {} s: {why}", node.name, TIME_MAX.as_secs()),
@@ -35,7 +35,7 @@ pub async fn is_ready(nodes: &[Entry], give_up: Instant) -> anyhow::Result<bool>
     Ok(true)
 }
 
-async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
+async fn check_alive(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
     ask(node, "/readyz").await?;
     let members = members(node).await?;
     for other in nodes {

@@ -14,18 +14,18 @@ use tokio::time::sleep;
 use super::cluster_file::{self, Entry};
 use super::databases::{self, Database};
 use super::lab::{Act, Lab, Order, Orders};
-use super::plan::Plan;
+use super::plan::ClusterPlan;
 use super::process::{Process, ended, first_death, last_words};
 use super::{DevArgs, STOP_TIME_MAX, by_hand, control, ready, secure};
 use crate::client::address::DEV_ADDRESS;
 
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// How often it checks whether somebody has started a dead node by hand.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// Runs a plan.
 pub struct Supervisor {
-    plan: Plan,
+    plan: ClusterPlan,
     restart: bool,
     processes: Vec<Process>,
     crashed: bool,
@@ -33,7 +33,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    pub fn new(plan: Plan, restart: bool) -> Self {
+    pub fn new(plan: ClusterPlan, restart: bool) -> Self {
         Self {
             plan,
             restart,
@@ -194,16 +194,16 @@ impl Supervisor {
                 }
             };
             let has_dead = self.processes.iter().any(|process| process.child.is_none());
-            let look = async {
+            let check = async {
                 if !has_dead {
                     std::future::pending::<()>().await;
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(CHECK_EVERY).await;
             };
             let died = tokio::select! {
                 () = stopped(interrupt, terminate) => return Ok(()),
                 () = restart => None,
-                () = look => None,
+                () = check => None,
                 Ok((stream, _)) = requests.accept() => {
                     self.on_change_request(stream).await;
                     None

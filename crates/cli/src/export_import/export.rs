@@ -24,13 +24,13 @@ use super::proof::{self, NO_RECORDS, Prover, Sum};
 use super::settings::Settings;
 use super::sources::buckets_in;
 use super::tables;
-use crate::client::paths::path;
+use crate::client::paths::bucket_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
 use crate::flags::values;
-use crate::session::workers::Pool;
+use crate::session::workers::WorkerPool;
 use crate::session::{Session, dynamodb};
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 use crate::terminal::{note, print_line, shown};
 
 /// The file that marks a directory whose export did not finish.
@@ -84,7 +84,7 @@ struct Part {
 type Lines = Vec<(Vec<u8>, u64)>;
 
 /// The threads that format lines. They fail only on a signal.
-type Scribes = Pool<Part, Result<Lines, Failure>>;
+type Formatters = WorkerPool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
 pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
@@ -92,8 +92,8 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         let text = "--table names a file for the schema of a DynamoDB table, ddb.NAME";
         return Err(Failure::local("bad_request", text));
     }
-    let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
-    let mut scribes = Pool::start(session, |_, part| Ok(lines(&part)))?;
+    let (mut progress, mut missing) = (ProgressMeter::new("exported", None), Vec::new());
+    let mut formatters = WorkerPool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
     let mut directory = args
         .all
@@ -120,7 +120,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         let output = path.as_deref().map_or_else(|| Ok(Output::stdout()), Output::create);
         let output = output.map_err(unwritable)?;
         if has_files && at == 0 {
-            scribes.fail_on_signals().map_err(unwritable)?;
+            formatters.fail_on_signals().map_err(unwritable)?;
         }
         let table = match &directory {
             Some(directory) => directory.settings.tables.get(&bucket).map(String::as_str),
@@ -133,10 +133,10 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
                 tables::export::write(table, output, schema, session, |items| {
                     progress.add(items, 0);
                     // A signal shows there.
-                    scribes.discard()
+                    formatters.discard()
                 })
             }
-            None => write_bucket(&bucket, args, output, session, &mut scribes, &mut progress),
+            None => write_bucket(&bucket, args, output, session, &mut formatters, &mut progress),
         };
         match written {
             Ok(sum) => {
@@ -147,7 +147,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             }
             Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
             Err(why) => {
-                scribes.discard()?;
+                formatters.discard()?;
                 missing.push((bucket, why));
             }
         }
@@ -173,11 +173,11 @@ fn write_bucket(
     args: &ExportArgs,
     mut output: Output,
     session: &mut Session,
-    scribes: &mut Scribes,
-    progress: &mut Progress,
+    formatters: &mut Formatters,
+    progress: &mut ProgressMeter,
 ) -> Result<Sum, Failure> {
     let mut prover = Prover::default();
-    copy(bucket, &args.r, session, scribes, |lines| {
+    copy(bucket, &args.r, session, formatters, |lines| {
         let (lines, mut text) = (lines?, Vec::new());
         for (line, digest) in &lines {
             prover.push(line, *digest, &mut text);
@@ -263,10 +263,10 @@ fn copy(
     bucket: &str,
     r: &str,
     session: &mut Session,
-    scribes: &mut Scribes,
+    formatters: &mut Formatters,
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let is_consistent = session.read::<BucketView>(&path(bucket))?.mode == BucketMode::Consistent;
+    let is_consistent = session.read::<BucketView>(&bucket_path(bucket))?.mode == BucketMode::Consistent;
     let (mut last_key, mut pieces) = (String::new(), Pieces::default());
     each_page(
         bucket,
@@ -290,10 +290,12 @@ fn copy(
                     std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
                 });
             }
-            scribes.ask(Part { items, is_consistent })?.map_or(Ok(()), &mut write)?;
+            formatters
+                .ask(Part { items, is_consistent })?
+                .map_or(Ok(()), &mut write)?;
             // The pieces of a key must keep their order.
             if is_consistent {
-                scribes.take_all(&mut write)?;
+                formatters.take_all(&mut write)?;
             }
             Ok(())
         },
@@ -304,7 +306,7 @@ fn copy(
             "torc: {bucket}/{key} went away while its pieces were read: an import will leave it out"
         ));
     }
-    scribes.take_all(write)
+    formatters.take_all(write)
 }
 
 /// Rewords a quorum failure, because the node's advice names options of other commands.
@@ -353,7 +355,7 @@ fn each_page(
             ("r", Some(r.to_owned())),
             ("strict", (r == "quorum").then(|| "true".to_owned())),
         ]);
-        let page = session.patiently(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
+        let page = session.with_retries(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
         take(page.items)?;
         start = page.next;
         if start.is_none() {

@@ -20,16 +20,16 @@ use torc_txn::slots::slot_of;
 
 use super::lines::Entry;
 use super::pieces::Pieces;
-use super::sources::{self, Doubts, Source};
+use super::sources::{self, Doubts, Source, Sources};
 use super::tables;
 use super::tables::source::Source as TableSource;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
 use crate::flags::values;
 use crate::input::slot_order::SlotOrder;
-use crate::session::workers::Pool;
+use crate::session::workers::WorkerPool;
 use crate::session::{Session, buckets, dynamodb};
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 use crate::terminal::{note, print_line};
 
 /// A batch is full at so many records or bytes. It is small, because a client's request may have to wait for it.
@@ -107,8 +107,8 @@ struct Answered {
 
 /// An import under way.
 struct Import {
-    pool: Pool<(Target, Vec<Entry>), Merged>,
-    progress: Progress,
+    pool: WorkerPool<(Target, Vec<Entry>), Merged>,
+    progress: ProgressMeter,
     doubts: Doubts,
     /// The next job for a connection, and its bytes.
     batch: Vec<Entry>,
@@ -122,13 +122,22 @@ struct Import {
 pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let (mut doubts, bucket) = (Doubts::new(args.partial), args.bucket.as_deref().unwrap_or_default());
     let (file, schema) = (args.file.as_deref(), args.table.as_deref());
-    let (sources, of_tables) = match &args.all {
+    let Sources {
+        buckets: sources,
+        tables: of_tables,
+    } = match &args.all {
         Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
         None if schema.is_some() || dynamodb::named_by(bucket).is_some() => {
             let source = TableSource::of_arguments(bucket, file, schema, &mut doubts, session);
-            (Vec::new(), vec![source.map_err(sources::before_anything)?])
+            Sources {
+                tables: vec![source.map_err(sources::before_anything)?],
+                ..Sources::default()
+            }
         }
-        None => (vec![sources::of_file(bucket, file, &mut doubts, session)?], Vec::new()),
+        None => Sources {
+            buckets: vec![sources::of_file(bucket, file, &mut doubts, session)?],
+            ..Sources::default()
+        },
     };
     doubts.tell();
     for source in &of_tables {
@@ -136,8 +145,8 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     }
     let items = of_tables.iter().map(|source| Some(source.records));
     let mut import = Import {
-        pool: Pool::with_hands(CONNECTIONS, session, merge_all)?,
-        progress: Progress::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
+        pool: WorkerPool::with_workers(CONNECTIONS, session, merge_all)?,
+        progress: ProgressMeter::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
         doubts,
         batch: Vec::new(),
         batch_bytes: 0,
@@ -335,7 +344,7 @@ fn merge(session: &mut Session, Target { bucket, origin, w, .. }: &Target, entry
     } = entry;
     let w = percent::query(&[("w", w.clone())]).replace('?', "&");
     let path = format!("/v1/records/{bucket}/{key}?sort={sort}{w}");
-    match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
+    match session.with_retries(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
         Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
         Err(failure) => Err(failure.reworded(|why| {
             format!(

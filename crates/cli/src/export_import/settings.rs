@@ -13,7 +13,7 @@ use torc_frontends::http::api::Databases;
 
 use super::output::Output;
 use super::proof::Sum;
-use crate::client::paths::path;
+use crate::client::paths::bucket_path;
 use crate::failure::{Failure, Intent};
 use crate::input::gzip;
 use crate::input::text::Text;
@@ -118,7 +118,7 @@ impl Settings {
     /// Creates a bucket as it is described here.
     pub fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
         let (bucket, headers) = (self.bucket(name).unwrap_or(&Value::Null), [("if-none-match", "*")]);
-        let made = session.send(Intent::Change, Method::PUT, &path(name), &headers, bucket);
+        let made = session.send(Intent::Change, Method::PUT, &bucket_path(name), &headers, bucket);
         made.map(drop).map_err(|mut failure| {
             let why = shown(&failure.error["message"]);
             let text = format!(

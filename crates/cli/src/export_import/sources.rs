@@ -18,8 +18,12 @@ use crate::input::{gzip, open, unreadable};
 use crate::session::{Session, dynamodb};
 use crate::terminal::note;
 
-/// Those of buckets, and those of tables.
-pub type Sources = (Vec<Source>, Vec<TableSource>);
+/// All that one import reads.
+#[derive(Default)]
+pub struct Sources {
+    pub buckets: Vec<Source>,
+    pub tables: Vec<TableSource>,
+}
 
 /// What to read into a bucket.
 pub struct Source {
@@ -184,7 +188,11 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
     let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
     let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
     let Some(then) = then else { return Ok(sources) };
-    for Source { bucket, .. } in sources.0.iter().filter(|source| now.kind_of(&source.bucket).is_none()) {
+    for Source { bucket, .. } in sources
+        .buckets
+        .iter()
+        .filter(|source| now.kind_of(&source.bucket).is_none())
+    {
         then.create(bucket, session)?;
         note(&format!("bucket '{bucket}' is created"));
     }
@@ -259,7 +267,10 @@ fn checked(
             file.display()
         ))?;
     }
-    Ok((sources, tables))
+    Ok(Sources {
+        buckets: sources,
+        tables,
+    })
 }
 
 fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Doubts) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ use crate::flags::values;
 
 /// The flags for how strict a read or write is, and how long it waits.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Sureness {
+pub struct StrictnessArgs {
     /// Count the key's own replicas only, no fallbacks, and fail clearly otherwise
     #[arg(long)]
     pub strict: bool,
@@ -16,7 +16,7 @@ pub struct Sureness {
     pub timeout_ms: Option<u32>,
 }
 
-impl Sureness {
+impl StrictnessArgs {
     pub fn pairs(&self) -> [(&'static str, Option<String>); 2] {
         [
             ("strict", self.strict.then(|| "true".to_owned())),

@@ -8,7 +8,7 @@ use super::put::{Before, etag, report};
 use crate::client::paths::record_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
-use crate::flags::strictness::Sureness;
+use crate::flags::strictness::StrictnessArgs;
 use crate::flags::values;
 use crate::session::Session;
 
@@ -41,7 +41,7 @@ pub struct DeleteArgs {
     #[arg(long, value_name = "ID", requires = "seen")]
     pub request_id: Option<String>,
     #[command(flatten)]
-    pub sureness: Sureness,
+    pub strictness: StrictnessArgs,
 }
 
 /// Prints nothing, or in JSON the new context and who answered.
@@ -53,7 +53,7 @@ pub fn run(args: &DeleteArgs, session: &mut Session) -> Result<(), Failure> {
         (None, true) => None,
         (None, false) => args.before.context(session, &args.bucket, &path, &sort)?,
     };
-    let [strict, timeout] = args.sureness.pairs();
+    let [strict, timeout] = args.strictness.pairs();
     // A key that was never written has no context to give.
     let blind = ("blind", context.is_none().then(|| "true".to_owned()));
     let target = path + &percent::query(&[sort, ("w", args.w.clone()), blind, strict, timeout]);

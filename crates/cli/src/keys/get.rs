@@ -9,7 +9,7 @@ use torc_host::escaping::{one_line, shell_word};
 use crate::client::paths::record_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
-use crate::flags::strictness::Sureness;
+use crate::flags::strictness::StrictnessArgs;
 use crate::flags::values;
 use crate::session::Session;
 use crate::terminal::{note, print_line, print_value};
@@ -34,12 +34,12 @@ pub struct GetArgs {
     #[arg(long, conflicts_with = "strict")]
     pub stale: bool,
     #[command(flatten)]
-    pub sureness: Sureness,
+    pub strictness: StrictnessArgs,
 }
 
 /// Prints the value; several siblings are a failure unless JSON was asked for.
 pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
-    let [strict, timeout] = args.sureness.pairs();
+    let [strict, timeout] = args.strictness.pairs();
     let sort = ("sort", args.sort_key.clone());
     let pairs = [
         sort,

@@ -9,7 +9,7 @@ use torc_host::escaping::one_line;
 
 use crate::client::percent;
 use crate::failure::Failure;
-use crate::flags::strictness::Sureness;
+use crate::flags::strictness::StrictnessArgs;
 use crate::flags::values;
 use crate::session::Session;
 use crate::terminal::{print_bytes, print_line};
@@ -42,7 +42,7 @@ pub struct ListArgs {
     #[arg(long, conflicts_with = "strict")]
     pub stale: bool,
     #[command(flatten)]
-    pub sureness: Sureness,
+    pub strictness: StrictnessArgs,
 }
 
 /// Prints one item a line, with its names as `torc get` takes them; in JSON one object with all items, percent-encoded.
@@ -52,7 +52,7 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
     let mut start = args.start.clone();
     let (mut gathered, mut revision) = (Vec::new(), None);
     while left > 0 {
-        let [strict, timeout] = args.sureness.pairs();
+        let [strict, timeout] = args.strictness.pairs();
         let pairs = [
             ("key", args.key.clone()),
             ("prefix", args.prefix.clone()),

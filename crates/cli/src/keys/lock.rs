@@ -127,14 +127,14 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
 }
 
 /// Retrying is safe even after an unknown outcome, because the owner is the same.
-fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session: &mut Session) -> Result<(), Failure> {
+fn acquire(lock: &Lock, lease: &Lease, owner: &str, time_max: Duration, session: &mut Session) -> Result<(), Failure> {
     let began = Instant::now();
     let session = RefCell::new(session);
     let may_pass = |why: &Failure| why.error["error"] == "lock_held" || session.borrow_mut().may_come_up(why);
     let pairs = [lease.pair(), ("owner", Some(owner.to_owned()))];
     let granted = retry(
         || lock.ask(Method::POST, &pairs, &mut session.borrow_mut()),
-        |failure| began.elapsed() < patience && may_pass(failure),
+        |failure| began.elapsed() < time_max && may_pass(failure),
     );
     let granted = granted.map_err(|failure| match failure.code {
         UNKNOWN => failure.with_advice(&format!(

@@ -13,7 +13,7 @@ use torc_host::http_client::Answer;
 use crate::client::paths::record_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
-use crate::flags::strictness::Sureness;
+use crate::flags::strictness::StrictnessArgs;
 use crate::flags::values;
 use crate::input;
 use crate::session::{Session, buckets};
@@ -61,7 +61,7 @@ pub struct PutArgs {
     #[arg(long, value_name = "ID", requires = "seen")]
     pub request_id: Option<String>,
     #[command(flatten)]
-    pub sureness: Sureness,
+    pub strictness: StrictnessArgs,
 }
 
 /// Prints nothing, or in JSON the new context and who answered.
@@ -84,7 +84,7 @@ pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
         (None, true) => None,
         (None, false) => args.before.context(session, &args.bucket, &path, &sort)?,
     };
-    let [strict, timeout] = args.sureness.pairs();
+    let [strict, timeout] = args.strictness.pairs();
     let pairs = [
         sort,
         ("w", args.w.clone()),

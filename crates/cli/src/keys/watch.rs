@@ -39,7 +39,7 @@ pub struct WatchArgs {
 }
 
 /// How far a watch has come.
-struct Progress {
+struct WatchPosition {
     last_id: String,
     commits_left: u64,
     /// When a node last stopped serving it, until one does again.
@@ -47,7 +47,7 @@ struct Progress {
 }
 
 pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
-    let mut progress = Progress {
+    let mut progress = WatchPosition {
         last_id: String::new(),
         commits_left: args.limit.unwrap_or(u64::MAX),
         lost_at: None,
@@ -75,7 +75,7 @@ pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
 }
 
 /// Prints the events of one connection.
-fn follow(args: &WatchArgs, session: &mut Session, progress: &mut Progress) -> Result<(), Failure> {
+fn follow(args: &WatchArgs, session: &mut Session, progress: &mut WatchPosition) -> Result<(), Failure> {
     let pairs = [
         ("key", args.key.clone()),
         ("prefix", args.prefix.clone()),

@@ -26,9 +26,9 @@ use crate::input::rereadable::{Rereadable, no_space};
 use crate::input::slot_order::SlotOrder;
 use crate::input::text::{self, Text};
 use crate::input::{gzip, unreadable};
-use crate::session::workers::Pool;
+use crate::session::workers::WorkerPool;
 use crate::session::{Session, buckets, namesakes};
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 use crate::terminal::{note, print_line};
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
@@ -220,7 +220,11 @@ fn before_anything(failure: Failure) -> Failure {
 /// Checks the file, and then writes its rows over several connections.
 fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), Failure> {
     let (args, bucket) = (input.args, Bucket::find(bucket, input.args, session)?);
-    let (count, found, notes) = input.check(&bucket).map_err(before_anything)?;
+    let CheckedRows {
+        count,
+        duplicates: found,
+        notes,
+    } = input.check(&bucket).map_err(before_anything)?;
     let repeats =
         (found.count > 0).then(|| format!("rows left out, because another row has their key: {}", found.count));
     let notes = Vec::from_iter(
@@ -239,7 +243,7 @@ fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), F
         session.tell(&summary, &format!("{count} records can be loaded; nothing was written"));
         return Ok(());
     }
-    let mut progress = Progress::new("loaded", Some(count));
+    let mut progress = ProgressMeter::new("loaded", Some(count));
     input
         .write(&bucket, &found, &mut progress, session)
         .map_err(|failure| {
@@ -307,6 +311,15 @@ impl Bucket {
     }
 }
 
+/// What the first reading of the rows has found.
+struct CheckedRows {
+    /// How many rows are to be written.
+    count: u64,
+    /// The rows that are left out because their key occurs twice.
+    duplicates: Found,
+    notes: Notes,
+}
+
 impl<'a> Input<'a> {
     fn open(args: &'a LoadArgs, path: &Path) -> Result<Self, Failure> {
         if path.join("appendonly.aof.manifest").exists() {
@@ -340,9 +353,9 @@ impl<'a> Input<'a> {
         Ok((count, rows.notes))
     }
 
-    /// Returns how many rows are to be written, and which are not.
-    fn check(&self, bucket: &Bucket) -> Result<(u64, Found, Notes), Failure> {
-        let (mut duplicates, mut progress) = (Duplicates::new(), Progress::new("checked", None));
+    /// Reads all rows once without writing any.
+    fn check(&self, bucket: &Bucket) -> Result<CheckedRows, Failure> {
+        let (mut duplicates, mut progress) = (Duplicates::new(), ProgressMeter::new("checked", None));
         let read = self.read(|number, row| {
             if number % BATCH_ROWS as u64 == 0 && number > 0 {
                 progress.add(BATCH_ROWS as u64, 0);
@@ -358,7 +371,11 @@ impl<'a> Input<'a> {
         if let Some((later, earlier)) = found.conflict.filter(|_| self.args.duplicates.is_none()) {
             self.name_conflict(earlier, later)?;
         }
-        Ok((count - found.count, found, notes))
+        Ok(CheckedRows {
+            count: count - found.count,
+            duplicates: found,
+            notes,
+        })
     }
 
     fn name_conflict(&self, earlier: u64, later: u64) -> Result<(), Failure> {
@@ -380,15 +397,21 @@ impl<'a> Input<'a> {
         read.map(drop)
     }
 
-    fn write(&self, bucket: &Bucket, found: &Found, progress: &mut Progress, session: &Session) -> Result<(), Failure> {
+    fn write(
+        &self,
+        bucket: &Bucket,
+        found: &Found,
+        progress: &mut ProgressMeter,
+        session: &Session,
+    ) -> Result<(), Failure> {
         let mut order = SlotOrder::new(bucket.is_split);
         let (bucket, write) = (
             bucket.clone(),
             if self.args.hash { hashes::write } else { values::write },
         );
-        let mut pool = Pool::start(session, move |session, mut rows: Vec<Row>| {
+        let mut pool = WorkerPool::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
-            session.patiently(|session| match write(&mut rows, &bucket, session) {
+            session.with_retries(|session| match write(&mut rows, &bucket, session) {
                 // A node that is only frozen writes these rows when it wakes, perhaps over newer ones.
                 Err(lost)
                     if lost.is_lost()

@@ -39,7 +39,7 @@ pub fn refuse_index(name: &str) -> Result<(), Failure> {
 /// An operation that is sent again after a temporary failure.
 pub fn call(session: &mut Session, intent: Intent, operation: &str, request: impl Display) -> Result<Value, Failure> {
     let body = Bytes::from(request.to_string());
-    session.patiently(|session| call_once(session, intent, operation, body.clone()))
+    session.with_retries(|session| call_once(session, intent, operation, body.clone()))
 }
 
 fn call_once(session: &mut Session, intent: Intent, operation: &str, body: Bytes) -> Result<Value, Failure> {

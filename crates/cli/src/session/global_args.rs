@@ -16,7 +16,7 @@ use crate::terminal::note;
 
 /// Which node, and how to answer.
 #[derive(Clone, Debug, Args)]
-pub struct Common {
+pub struct GlobalArgs {
     /// The node to talk to: its HTTP address, https://HOST:PORT or unix:PATH. Of several, the next is asked when one
     /// is down [default: those of --profile, else the node of TORC_CONFIG, else 127.0.0.1:7002, :7012 of `torc dev`, or
     /// unix:/var/lib/torc/admin.sock]
@@ -38,7 +38,7 @@ pub struct Common {
     pub json: bool,
 }
 
-impl Common {
+impl GlobalArgs {
     /// Lets `--profile` beat TORC_ADDR. With any profile, a socket in TORC_ADDR does not count: the profile's user
     /// would act as admin there.
     pub fn prefer_flags(&mut self, matches: &ArgMatches) {

@@ -24,7 +24,7 @@ use crate::failure::{self, Failure, Intent};
 use crate::terminal::print_line;
 
 /// How long a bulk operation keeps retrying a request that failed temporarily.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A command's view of the node.
 pub struct Session {
@@ -84,18 +84,18 @@ impl Session {
     }
 
     /// Runs idempotent work, and retries it on temporary failures.
-    pub fn patiently<T>(&mut self, mut work: impl FnMut(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
+    pub fn with_retries<T>(&mut self, mut work: impl FnMut(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
         let began = Instant::now();
         failure::retry(
             || work(self),
-            |failure| (failure.is_temporary() || failure.is_lost()) && began.elapsed() < PATIENCE,
+            |failure| (failure.is_temporary() || failure.is_lost()) && began.elapsed() < RETRY_TIME_MAX,
         )
     }
 
     /// Fails if the address is another port than a node's HTTP port, or if the bucket is missing. Any
     /// other failure is left for the work that follows.
     pub fn preflight(&mut self, bucket: Option<&str>) -> Result<(), Failure> {
-        let target = bucket.map_or_else(|| "/healthz".into(), paths::path);
+        let target = bucket.map_or_else(|| "/healthz".into(), paths::bucket_path);
         match self.call(Intent::Read, Method::GET, &target, &[], Bytes::new(), &[200]) {
             Err(why) if wrong_port::is_suspected(&why) || why.error["error"] == "no_such_bucket" => Err(why),
             Ok(_) | Err(_) => Ok(()),

@@ -7,10 +7,10 @@ use super::Session;
 use crate::failure::Failure;
 
 /// How many: enough that the node always has one to answer while others are on their way.
-const HANDS: usize = 8;
+const WORKERS: usize = 8;
 
 /// Its threads end with the program, or when nobody waits for their results.
-pub struct Pool<J, R> {
+pub struct WorkerPool<J, R> {
     jobs: Sender<J>,
     results: Receiver<Result<R, Failure>>,
     sender: SyncSender<Result<R, Failure>>,
@@ -19,25 +19,25 @@ pub struct Pool<J, R> {
     jobs_max: usize,
 }
 
-impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
+impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     /// Connections like `session`; `work` does one job.
     pub fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
-        Self::with_hands(HANDS, session, work)
+        Self::with_workers(WORKERS, session, work)
     }
 
     /// The same with so many connections.
-    pub fn with_hands<W>(hands: usize, session: &Session, work: W) -> Result<Self, Failure>
+    pub fn with_workers<W>(workers: usize, session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
-        let jobs_max = 2 * hands;
+        let jobs_max = 2 * workers;
         let (jobs, waiting) = channel::<J>();
         let (sender, results) = sync_channel(jobs_max);
         let (waiting, work) = (Arc::new(Mutex::new(waiting)), Arc::new(work));
-        for _ in 0..hands {
+        for _ in 0..workers {
             let mut session = session.another()?;
             let (waiting, work, sender) = (Arc::clone(&waiting), Arc::clone(&work), sender.clone());
             std::thread::spawn(move || {

@@ -11,7 +11,7 @@ use super::note;
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// How much is done.
-pub struct Progress {
+pub struct ProgressMeter {
     what: &'static str,
     bar: Option<ProgressBar>,
     records: u64,
@@ -21,7 +21,7 @@ pub struct Progress {
     last_line: Instant,
 }
 
-impl Progress {
+impl ProgressMeter {
     /// `whole`, if known, is the total number of parts (bytes, or whatever the unit is).
     pub fn new(what: &'static str, whole: Option<u64>) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {

@@ -23,7 +23,7 @@ use crate::http_client;
 use crate::tls::pem;
 
 /// How long somebody who waits for an answer waits for the target.
-pub const REQUEST_PATIENCE: Duration = Duration::from_secs(10);
+pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
 /// A listing reads so many manifests, the cluster's own first.
 const MANIFESTS_MAX: usize = 200;
 
@@ -31,10 +31,10 @@ const MANIFESTS_MAX: usize = 200;
 ///
 /// # Errors
 /// There is no target, or a file of the settings can't be used.
-pub fn open(config: &BackupConfig, patience: Duration) -> Result<Archive> {
+pub fn open(config: &BackupConfig, time_max: Duration) -> Result<Archive> {
     let keys = keys(config)?;
     let Some((bucket, prefix)) = config.s3() else {
-        return Archive::open(&Target::Folder(config.to.clone().into()), keys, patience);
+        return Archive::open(&Target::Folder(config.to.clone().into()), keys, time_max);
     };
     let (path, shown) = (&config.credentials_file, secrets::shown(&config.credentials_file));
     let credentials = match config.credentials {
@@ -51,12 +51,12 @@ pub fn open(config: &BackupConfig, patience: Duration) -> Result<Archive> {
         tls: trust(&config.ca_file)
             .map_err(|why| Error::Refused(format!("`backup.ca_file` {}: {why:#}", config.ca_file.display())))?,
     };
-    Archive::open(&target, keys, patience)
+    Archive::open(&target, keys, time_max)
 }
 
 /// Why the settings can't be used, as far as this machine's files tell. It may block.
 pub fn why_unusable(config: &BackupConfig) -> Option<String> {
-    let opened = (!config.to.is_empty()).then(|| open(config, REQUEST_PATIENCE))?;
+    let opened = (!config.to.is_empty()).then(|| open(config, REQUEST_TIME_MAX))?;
     opened.err().map(|error| error.to_string())
 }
 
@@ -86,8 +86,8 @@ pub fn block_on<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
 /// # Errors
 /// Those of [`open`], or it hangs.
 pub async fn open_aside(config: &BackupConfig) -> Result<Archive> {
-    let (own, time_max) = (config.clone(), 3 * REQUEST_PATIENCE);
-    let opening = tokio::task::spawn_blocking(move || open(&own, REQUEST_PATIENCE));
+    let (own, time_max) = (config.clone(), 3 * REQUEST_TIME_MAX);
+    let opening = tokio::task::spawn_blocking(move || open(&own, REQUEST_TIME_MAX));
     match tokio::time::timeout(time_max, opening).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(_)) | Err(_) => Err(Error::Target(format!(

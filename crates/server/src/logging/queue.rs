@@ -43,9 +43,9 @@ impl Queue {
     }
 
     /// Waits until all lines are written; false if that takes longer than `patience`.
-    pub fn await_empty(&self, patience: Duration) -> bool {
+    pub fn await_empty(&self, time_max: Duration) -> bool {
         let is_busy = |state: &mut State| state.is_writing || !state.lines.is_empty();
-        let waited = self.changed.wait_timeout_while(self.state(), patience, is_busy);
+        let waited = self.changed.wait_timeout_while(self.state(), time_max, is_busy);
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 

@@ -56,7 +56,7 @@ impl Budget {
     }
 
     /// The subscriptions and connections at the other nodes.
-    pub fn roster(&self) -> usize {
+    pub fn subscription_registry(&self) -> usize {
         self.pool / 4
     }
 

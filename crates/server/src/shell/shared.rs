@@ -42,7 +42,7 @@ pub struct StartFacts {
 }
 
 #[derive(Debug)]
-pub struct Common {
+pub struct SharedState {
     pub id: NodeId,
     /// As read at the start.
     pub config: Config,
@@ -76,7 +76,7 @@ pub struct Common {
     stage: watch::Sender<Stage>,
 }
 
-impl Common {
+impl SharedState {
     pub fn new(
         id: NodeId,
         config: Config,
@@ -90,7 +90,7 @@ impl Common {
         let clients = Clients::new(facts.connections_max, shards, &config.limits).of_node(id);
         let slow_us = config.slow_ms.saturating_mul(1_000).cast_signed();
         clients
-            .shared
+            .resp
             .statistics
             .set_slow_us(if slow_us == 0 { -1 } else { slow_us });
         Self {
@@ -129,7 +129,7 @@ impl Common {
 
     /// The requests of all protocols, as their clients saw them end.
     pub fn requests(&self) -> &RequestCounts {
-        &self.clients.shared.requests
+        &self.clients.resp.requests
     }
 
     /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from

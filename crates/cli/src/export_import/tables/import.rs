@@ -10,7 +10,7 @@ use crate::export_import::import::Merged;
 use crate::failure::{Failure, Intent};
 use crate::session::Session;
 use crate::session::dynamodb::{call, exception, list, text};
-use crate::session::workers::Pool;
+use crate::session::workers::WorkerPool;
 use crate::terminal::note;
 
 /// The most items of a transaction, and the bytes after which it gets no more.
@@ -91,7 +91,7 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
     if sources.is_empty() {
         return Ok(());
     }
-    let mut pool = Pool::start(session, merge)?;
+    let mut pool = WorkerPool::start(session, merge)?;
     for source in sources {
         for part in &source.parts {
             let batch = |items| Batch {

@@ -22,7 +22,7 @@ use crate::failure::{FAILED, Failure};
 const BATCH_COMMANDS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 const WAIT: Duration = Duration::from_millis(100);
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 const SAY_EVERY: Duration = Duration::from_secs(5);
 /// The server counts as quiet after so long without a write. Deletions don't count: it sends one for each expiry.
 const QUIET_AFTER: Duration = Duration::from_secs(2);
@@ -91,7 +91,7 @@ pub fn run(
         if is_stopping && applied >= goal {
             return Ok(());
         }
-        if !is_stopping && looked_at.elapsed() >= LOOK_EVERY {
+        if !is_stopping && looked_at.elapsed() >= CHECK_EVERY {
             following.target.keep_holding()?;
             is_stopping = must_stop.load(Relaxed);
             let earlier = std::mem::replace(&mut goal, source.offset()?);
@@ -217,7 +217,7 @@ impl Following<'_> {
             self.batches += 1;
             let (marker, number) = (self.target.marker.clone(), self.batches.to_string());
             let run = |connection: &mut Connection| run_once(connection, &batch, &marker, &number);
-            let (queued, outcome) = self.target.patiently(self.database, self.report, run)?;
+            let (queued, outcome) = self.target.with_retries(self.database, self.report, run)?;
             let errors = match outcome {
                 Reply::Array(replies) => {
                     let errors = batch

@@ -19,7 +19,7 @@ use torc_redis::rdb::{self, Found};
 use super::{Input, LoadArgs, before_anything};
 use crate::failure::Failure;
 use crate::session::Session;
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 use report::Report;
 use source::Source;
 use target::Target;
@@ -53,13 +53,13 @@ impl RedisArgs {
 
 /// Reads the whole file once, so that a damaged one writes nothing, and then loads it.
 pub(super) fn load_file(input: &Input, bucket: Option<String>, session: &mut Session) -> Result<(), Failure> {
-    let (databases, keys) = survey(input).map_err(before_anything)?;
+    let Contents { databases, keys } = check_file(input).map_err(before_anything)?;
     let mut target = Target::new(&input.args.redis, bucket, session)?;
     target.check(databases).map_err(before_anything)?;
     if input.args.check {
         return say_checked(keys, session);
     }
-    let (mut report, progress) = (Report::new(session), Progress::new("loaded", Some(keys)));
+    let (mut report, progress) = (Report::new(session), ProgressMeter::new("loaded", Some(keys)));
     let loaded = snapshot::load(
         BufReader::new(input.file.content()),
         &input.file.name,
@@ -71,9 +71,15 @@ pub(super) fn load_file(input: &Input, bucket: Option<String>, session: &mut Ses
     report.finish(session)
 }
 
-/// The databases of a sound file, and how many keys it has.
-fn survey(input: &Input) -> Result<(BTreeSet<u64>, u64), Failure> {
-    let (mut databases, mut progress) = (BTreeSet::new(), Progress::new("checked", None));
+/// What an RDB file holds.
+struct Contents {
+    databases: BTreeSet<u64>,
+    keys: u64,
+}
+
+/// Reads a whole RDB file, and fails if it is damaged.
+fn check_file(input: &Input) -> Result<Contents, Failure> {
+    let (mut databases, mut progress) = (BTreeSet::new(), ProgressMeter::new("checked", None));
     let (file, mut content) = (&input.file, BufReader::new(input.file.content()));
     let read = rdb::read_file(&mut content, 0, &mut |found| {
         if let Found::Key { database, piece, .. } = found
@@ -89,7 +95,7 @@ fn survey(input: &Input) -> Result<(BTreeSet<u64>, u64), Failure> {
     let rest = io::copy(&mut content.take(TRAILING_BYTES_MAX), &mut io::sink());
     let rest = rest.map_err(|error| Failure::local("damaged", format!("{} can't be read: {error}", file.name)));
     let read = rest.and(read.map_err(|damage| snapshot::damaged(&file.name, &damage)));
-    read.map(|()| (databases, keys))
+    read.map(|()| Contents { databases, keys })
         .map_err(|failure| file.explain(failure))
 }
 
@@ -106,7 +112,7 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     }
     let (mut report, progress) = (
         Report::new(session),
-        Progress::new("loaded", Some(counts.values().sum())),
+        ProgressMeter::new("loaded", Some(counts.values().sum())),
     );
     let mut replica = source.replicate().map_err(before_anything)?;
     let loaded =

@@ -13,7 +13,7 @@ use super::report::Report;
 use super::target::{Target, is_temporary};
 use crate::failure::Failure;
 use crate::input::slot_order::SlotOrder;
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::ProgressMeter;
 
 const BATCH_PIECES: usize = 1_000;
 const BATCH_BYTES: usize = 1 << 20;
@@ -21,7 +21,7 @@ const BATCH_BYTES: usize = 1 << 20;
 struct Loading<'a> {
     target: &'a mut Target,
     report: &'a mut Report,
-    progress: Progress,
+    progress: ProgressMeter,
     /// Of the window and the batch.
     database: u64,
     /// Keys of one piece. The Redis port does not tell whether a bucket is split.
@@ -61,7 +61,7 @@ pub fn load(
     source: impl Read,
     name: &str,
     target: &mut Target,
-    progress: Progress,
+    progress: ProgressMeter,
     report: &mut Report,
 ) -> Result<u64, Failure> {
     let mut loading = Loading {
@@ -189,7 +189,7 @@ impl Loading<'_> {
         self.batch.sort_by_cached_key(|(command, _)| slot_of(&command[1]));
         let (batch, are_last): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
         let mut attempts = 0;
-        let replies = self.target.patiently(self.database, self.report, |connection| {
+        let replies = self.target.with_retries(self.database, self.report, |connection| {
             attempts += 1;
             let replies = connection.ask_all(&batch)?;
             match replies.iter().filter_map(error_in).find(|error| is_temporary(error)) {

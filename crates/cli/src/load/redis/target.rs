@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::session::Session;
 
 /// How long work is tried again, at one node after another.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// While a server is followed, nothing expires in the buckets. If this program dies, that ends after so long.
 const HOLD: Duration = Duration::from_secs(120);
@@ -164,7 +164,7 @@ impl Target {
     }
 
     /// Does work in a database's bucket. It is done again after each error, so it must bear that.
-    pub fn patiently<T>(
+    pub fn with_retries<T>(
         &mut self,
         database: u64,
         report: &mut Report,
@@ -251,7 +251,7 @@ impl Target {
             let address = self.endpoints[0].address().unwrap_or_default();
             attempts += 1;
             // A cluster that has never answered is probably not there.
-            if began.elapsed() > PATIENCE
+            if began.elapsed() > RETRY_TIME_MAX
                 || (self.used.is_empty() && self.connection.is_none() && attempts >= self.endpoints.len())
             {
                 return Err(Failure::local(

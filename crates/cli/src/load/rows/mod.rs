@@ -141,7 +141,7 @@ struct Cell<'a> {
 }
 
 /// Which cells of a row are what.
-struct Places {
+struct ColumnIndexes {
     key: usize,
     value: Option<usize>,
     ttl: Option<usize>,
@@ -177,7 +177,7 @@ impl<R: Read> Rows<R> {
     /// The next row that is not empty.
     pub fn next(&mut self) -> Result<Option<Row>, Flaw> {
         let Self { form, layout, notes } = self;
-        let row = |line, cells: &[Cell<'_>], places: &Places| row(line, cells, places, layout, notes);
+        let row = |line, cells: &[Cell<'_>], places: &ColumnIndexes| row(line, cells, places, layout, notes);
         match form {
             Form::Table(table) => table.next(row),
             Form::Objects(objects) => objects.next(layout, row),
@@ -185,7 +185,7 @@ impl<R: Read> Rows<R> {
     }
 }
 
-impl Places {
+impl ColumnIndexes {
     /// An exact name beats one in another case.
     fn find(names: &[&str], layout: &Layout, needs_ttl: bool) -> Result<Self, String> {
         let place = |wanted: &str| {
@@ -224,7 +224,13 @@ impl Places {
     }
 }
 
-fn row(line: u64, cells: &[Cell<'_>], places: &Places, layout: &Layout, notes: &mut Notes) -> Result<Row, String> {
+fn row(
+    line: u64,
+    cells: &[Cell<'_>],
+    places: &ColumnIndexes,
+    layout: &Layout,
+    notes: &mut Notes,
+) -> Result<Row, String> {
     let key = cells[places.key];
     if key.json.is_some_and(|json| json.starts_with(['{', '[', 'n'])) {
         return Err(format!(

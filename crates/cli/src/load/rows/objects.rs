@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Read};
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
-use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, line_breaks, quoted, repeated};
+use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, line_breaks, quoted, repeated};
 
 /// Whether a file begins as JSON does, rather than with a title in brackets.
 pub fn begin(sample: &[u8]) -> bool {
@@ -47,7 +47,7 @@ impl<R: Read> Objects<R> {
     pub fn next(
         &mut self,
         layout: &Layout,
-        row: impl FnOnce(u64, &[Cell<'_>], &Places) -> Result<Row, String>,
+        row: impl FnOnce(u64, &[Cell<'_>], &ColumnIndexes) -> Result<Row, String>,
     ) -> Result<Option<Row>, Flaw> {
         while self.find_object()? {
             let line = self.line;
@@ -62,7 +62,7 @@ impl<R: Read> Objects<R> {
                 return Err(flaw(format!("the object has {} twice; remove one", quoted(name))));
             }
             // An object may lack its time to live, as a cell may be empty.
-            let places = Places::find(&names, layout, false).map_err(flaw)?;
+            let places = ColumnIndexes::find(&names, layout, false).map_err(flaw)?;
             let cells = members.iter().map(|(name, json, text)| Cell {
                 name,
                 text,

@@ -8,11 +8,11 @@ pub struct Unspaced<R> {
     /// `None` to leave the text as it is.
     delimiter: Option<u8>,
     has_quotes: bool,
-    place: Place,
+    place: ScanState,
 }
 
 #[derive(Clone, Copy)]
-enum Place {
+enum ScanState {
     LineStart,
     AfterDelimiter,
     InCell,
@@ -28,19 +28,21 @@ impl<R> Unspaced<R> {
             text,
             delimiter,
             has_quotes,
-            place: Place::LineStart,
+            place: ScanState::LineStart,
         }
     }
 
     fn keeps(&mut self, byte: u8) -> bool {
         self.place = match (self.place, byte) {
-            (Place::InQuotes, b'"') => Place::AfterQuote,
-            (Place::InQuotes, _) => Place::InQuotes,
-            (Place::AfterDelimiter, b' ') => return false,
-            (_, b'\r' | b'\n') => Place::LineStart,
-            _ if Some(byte) == self.delimiter => Place::AfterDelimiter,
-            (Place::LineStart | Place::AfterDelimiter | Place::AfterQuote, b'"') if self.has_quotes => Place::InQuotes,
-            _ => Place::InCell,
+            (ScanState::InQuotes, b'"') => ScanState::AfterQuote,
+            (ScanState::InQuotes, _) => ScanState::InQuotes,
+            (ScanState::AfterDelimiter, b' ') => return false,
+            (_, b'\r' | b'\n') => ScanState::LineStart,
+            _ if Some(byte) == self.delimiter => ScanState::AfterDelimiter,
+            (ScanState::LineStart | ScanState::AfterDelimiter | ScanState::AfterQuote, b'"') if self.has_quotes => {
+                ScanState::InQuotes
+            }
+            _ => ScanState::InCell,
         };
         true
     }

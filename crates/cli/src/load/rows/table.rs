@@ -9,7 +9,7 @@ use csv::{Reader, ReaderBuilder, StringRecord};
 
 use super::header::Header;
 use super::spaces::Unspaced;
-use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, bare, is_named, line_breaks, quoted, repeated};
+use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, bare, is_named, line_breaks, quoted, repeated};
 
 /// What the reader may have taken beyond a record.
 const BUFFER_BYTES: usize = 8 << 10;
@@ -20,7 +20,7 @@ const COLUMNS_MAX: usize = 1 << 15;
 pub struct Table<R> {
     records: Records<R>,
     names: Vec<String>,
-    places: Places,
+    places: ColumnIndexes,
     /// Columns whose name has spaces around it.
     padded: Vec<usize>,
     has_header: bool,
@@ -69,7 +69,7 @@ impl<R: Read> Table<R> {
         }
         let flaw = |why| Flaw::new(header.line, why);
         let names = Vec::from_iter(written.iter().map(|name| bare(name)));
-        let places = Places::find(&names, layout, true).map_err(flaw)?;
+        let places = ColumnIndexes::find(&names, layout, true).map_err(flaw)?;
         let named = Vec::from_iter(names.iter().copied().filter(|name| !name.is_empty()));
         if let Some(name) = repeated(&named).filter(|_| places.value.is_none()) {
             return Err(flaw(format!("two columns are named {}; rename one", quoted(name))));
@@ -89,7 +89,7 @@ impl<R: Read> Table<R> {
     /// Gives the next record that is not empty to `row`.
     pub fn next(
         &mut self,
-        row: impl FnOnce(u64, &[Cell<'_>], &Places) -> Result<Row, String>,
+        row: impl FnOnce(u64, &[Cell<'_>], &ColumnIndexes) -> Result<Row, String>,
     ) -> Result<Option<Row>, Flaw> {
         // DOS ends a file with Ctrl-Z.
         let is_empty = |cell: &str| bare(cell).is_empty() || cell == "\x1a";

@@ -26,7 +26,7 @@ use super::Api;
 use super::exec::{self, Exit};
 use crate::logging;
 use plan::{CONTAINER, Pod, Step};
-use report::{Progress, Reporter};
+use report::{Reporter, RolloutState};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Each question starts a process in a pod, and leaves a line in the audit log of Kubernetes.
@@ -99,8 +99,8 @@ impl Rollout<'_> {
                 }
                 Err(error) => Err(error),
             };
-            let progress = progress.unwrap_or_else(|error| Progress::Waiting(format!("{error:#}")));
-            is_complete.set(progress == Progress::Complete);
+            let progress = progress.unwrap_or_else(|error| RolloutState::Waiting(format!("{error:#}")));
+            is_complete.set(progress == RolloutState::Complete);
             reporter.tell(self.api, progress).await;
             sleep(LOOK_EVERY).await;
         }
@@ -113,14 +113,14 @@ impl Rollout<'_> {
     }
 
     /// Replaces at most one pod.
-    async fn advance(&mut self, set: &Value) -> anyhow::Result<Progress> {
+    async fn advance(&mut self, set: &Value) -> anyhow::Result<RolloutState> {
         let (metadata, spec, status) = (&set["metadata"], &set["spec"], &set["status"]);
         // Helm changes this pod's Deployment before the StatefulSet, and keeps the old pod until the new one is ready.
         if (self.args.checksum.as_deref()).is_some_and(|own| metadata["annotations"][CHECKSUM] != own) {
-            return Ok(Progress::Idle);
+            return Ok(RolloutState::Idle);
         }
         if status["observedGeneration"] != metadata["generation"] {
-            return Ok(Progress::Waiting(
+            return Ok(RolloutState::Waiting(
                 "Kubernetes has not seen the StatefulSet's change yet".into(),
             ));
         }
@@ -130,21 +130,21 @@ impl Rollout<'_> {
         let counts = ["replicas", "updatedReplicas", "readyReplicas"].map(|field| count(&status[field]));
         if counts == [replicas; 3] {
             self.seen.clear();
-            return Ok(Progress::Complete);
+            return Ok(RolloutState::Complete);
         }
         let steady_after = Duration::from_secs(count(&spec["minReadySeconds"]));
         let mut pods = Vec::new();
         for number in 0..replicas {
-            pods.push(self.look(number, &status["updateRevision"], steady_after).await?);
+            pods.push(self.read_pod(number, &status["updateRevision"], steady_after).await?);
         }
         match plan::next(&pods) {
-            Step::Wait(why) => Ok(Progress::Waiting(why)),
+            Step::Wait(why) => Ok(RolloutState::Waiting(why)),
             Step::Delete(pod) => self.delete(pod).await,
             Step::Ask(pods) => self.evict_one(&pods).await,
         }
     }
 
-    async fn look(&mut self, number: u64, revision: &Value, steady_after: Duration) -> anyhow::Result<Pod> {
+    async fn read_pod(&mut self, number: u64, revision: &Value, steady_after: Duration) -> anyhow::Result<Pod> {
         let name = format!("{}-{number}", self.args.name);
         let object = self
             .api
@@ -160,15 +160,15 @@ impl Rollout<'_> {
         })
     }
 
-    async fn delete(&self, pod: &Pod) -> anyhow::Result<Progress> {
+    async fn delete(&self, pod: &Pod) -> anyhow::Result<RolloutState> {
         let (name, options) = (&pod.name, json!({"preconditions": {"uid": pod.uid}}));
         let object = format!("pods/{name}");
         self.api.call(Method::DELETE, "api/v1", &object, Some(&options)).await?;
-        Ok(Progress::Replacing(format!("{name}, which is not ready")))
+        Ok(RolloutState::Replacing(format!("{name}, which is not ready")))
     }
 
     /// Evicts the first pod whose node may stop. The others may be waiting for that very node, if its disk is full.
-    async fn evict_one(&self, pods: &[&Pod]) -> anyhow::Result<Progress> {
+    async fn evict_one(&self, pods: &[&Pod]) -> anyhow::Result<RolloutState> {
         let mut first_objection = None;
         for Pod { name, uid, .. } in pods {
             let command = ["torc", "cluster", "may-stop", name, "--json"];
@@ -187,13 +187,13 @@ impl Rollout<'_> {
                     });
                     let object = format!("pods/{name}/eviction");
                     self.api.call(Method::POST, "api/v1", &object, Some(&eviction)).await?;
-                    return Ok(Progress::Replacing(format!("{name}, {remark}")));
+                    return Ok(RolloutState::Replacing(format!("{name}, {remark}")));
                 }
                 Err(objection) => first_objection = first_objection.or(Some(objection)),
             }
         }
         sleep(ASK_AGAIN_AFTER).await;
-        Ok(Progress::Waiting(first_objection.unwrap_or_default()))
+        Ok(RolloutState::Waiting(first_objection.unwrap_or_default()))
     }
 }
 

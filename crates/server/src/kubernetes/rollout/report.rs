@@ -14,7 +14,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(5 * 60);
 
 /// The result of one round.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Progress {
+pub enum RolloutState {
     /// The StatefulSet has another checksum than this process was given.
     Idle,
     /// With the reason.
@@ -30,7 +30,7 @@ pub struct Reporter {
     /// The reference to the StatefulSet, once that has been found.
     subject: Option<Value>,
     /// What was told last, and when.
-    told: Option<(Progress, Instant)>,
+    told: Option<(RolloutState, Instant)>,
 }
 
 impl Reporter {
@@ -47,22 +47,22 @@ impl Reporter {
     }
 
     /// Tells what is new, or overdue.
-    pub async fn tell(&mut self, api: &Api, progress: Progress) {
+    pub async fn tell(&mut self, api: &Api, progress: RolloutState) {
         let kind = match &self.told {
             Some((told, at)) if *told == progress => match progress {
-                Progress::Waiting(_) if at.elapsed() >= REPEAT_AFTER => "Warning",
+                RolloutState::Waiting(_) if at.elapsed() >= REPEAT_AFTER => "Warning",
                 _ => return,
             },
             _ => "Normal",
         };
         let (reason, message) = match &progress {
-            Progress::Idle => (
+            RolloutState::Idle => (
                 None,
                 "idle: the StatefulSet is of another revision of the release".into(),
             ),
-            Progress::Waiting(why) => (Some("RolloutWaiting"), format!("waiting: {why}")),
-            Progress::Replacing(what) => (Some("RolloutReplacing"), format!("replacing {what}")),
-            Progress::Complete => (Some("RolloutComplete"), "all pods are current and ready".into()),
+            RolloutState::Waiting(why) => (Some("RolloutWaiting"), format!("waiting: {why}")),
+            RolloutState::Replacing(what) => (Some("RolloutReplacing"), format!("replacing {what}")),
+            RolloutState::Complete => (Some("RolloutComplete"), "all pods are current and ready".into()),
         };
         tracing::info!("{message}");
         self.told = Some((progress, Instant::now()));

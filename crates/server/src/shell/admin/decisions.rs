@@ -24,7 +24,7 @@ const POLL_EVERY: Duration = Duration::from_millis(5);
 pub async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> bool) -> bool {
     let end = Instant::now() + time_max;
     while !holds(shell.engine.borrow().node()) {
-        if Instant::now() >= end || shell.common.is_draining() {
+        if Instant::now() >= end || shell.shared.is_draining() {
             return false;
         }
         sleep(POLL_EVERY).await;
@@ -46,7 +46,7 @@ pub async fn need_majority(shell: &Shell) -> Result<(), Problem> {
 pub async fn decide(shell: &Shell, command: Command) -> Result<Answer, Problem> {
     let mut verdict = shell.engine.borrow_mut().decisions.expect(command.clone());
     let end = Instant::now() + DECISION_TIME_MAX;
-    while Instant::now() < end && !shell.common.is_draining() {
+    while Instant::now() < end && !shell.shared.is_draining() {
         shell.engine.borrow_mut().propose(command.clone());
         match timeout(PROPOSE_EVERY, &mut verdict).await {
             Ok(Ok(verdict)) => {

@@ -38,25 +38,25 @@ pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
 
 /// Runs as long as the node.
 pub async fn keep(shell: Rc<Shell>) {
-    let common = &shell.common;
-    let mut rings = common.rings();
-    let cluster = Arc::clone(common.ring().cluster());
-    let (mut history, mut is_unwritten) = match read(&common.config.dir, &cluster) {
+    let shared = &shell.shared;
+    let mut rings = shared.rings();
+    let cluster = Arc::clone(shared.ring().cluster());
+    let (mut history, mut is_unwritten) = match read(&shared.config.dir, &cluster) {
         Ok(history) => (history, false),
         // The directory is of a release that kept no history, and created no listed bucket in a running cluster.
         Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
         Err(_) => (BucketHistory::of_joiner(&cluster), true),
     };
-    let mut listed = common.config.listed_buckets();
+    let mut listed = shared.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();
     loop {
-        let cluster = Arc::clone(common.ring().cluster());
+        let cluster = Arc::clone(shared.ring().cluster());
         for (id, name) in shell.engine.borrow_mut().decisions.take_created() {
             is_unwritten |= history.on_bucket(id, &name);
         }
         is_unwritten |= history.on_cluster(&cluster);
         if is_unwritten {
-            let (dir, id, history) = (common.config.dir.clone(), cluster.id(), history.clone());
+            let (dir, id, history) = (shared.config.dir.clone(), cluster.id(), history.clone());
             let result = tokio::task::spawn_blocking(move || write(&dir, id, history)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => is_unwritten = false,
@@ -119,7 +119,7 @@ async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Resu
         trial.map(|_| command).map_err(|refusal| refusal.to_string())
     });
     let command = command.await.map_err(|error| error.to_string())??;
-    if !shell.common.is_draining() {
+    if !shell.shared.is_draining() {
         shell.engine.borrow_mut().propose(command);
     }
     Ok(())

@@ -91,7 +91,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         .await
         .map(done),
         Order::Plan(change_request) => {
-            let (_, plan) = aside(shell, move |cluster, survey| {
+            let (_, plan) = compute_off_thread(shell, move |cluster, survey| {
                 preview(&change_request, cluster, survey, rate)
             })
             .await?;
@@ -127,7 +127,7 @@ fn preview(
 async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
     let name = bucket.name.clone();
     let (answer, ()) = change(shell, move |cluster, _| Ok((bucket.command(cluster)?, ()))).await?;
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let bucket = ring.catalog().named(&name);
     let bucket = bucket.ok_or_else(|| undecided("it was decided, but this node does not have the bucket now"))?;
     let mut reply = HttpReply::document(&BucketView::of(bucket, &ring));
@@ -138,12 +138,12 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
 }
 
 /// Runs a computation on the current cluster state, off the node's thread.
-async fn aside<T: Send + 'static>(
+async fn compute_off_thread<T: Send + 'static>(
     shell: &Shell,
     work: impl FnOnce(&Cluster, &Survey) -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
     let turn = PLANNER.acquire().await;
-    let cluster = Arc::clone(shell.common.ring().cluster());
+    let cluster = Arc::clone(shell.shared.ring().cluster());
     let survey = shell.engine.borrow().node().survey();
     let result = tokio::task::spawn_blocking(move || {
         let _turn = turn;
@@ -167,7 +167,7 @@ async fn change<T: Send + 'static>(
     };
     let end = Instant::now() + DECISION_TIME_MAX;
     loop {
-        let (command, made) = aside(shell, make.clone()).await?;
+        let (command, made) = compute_off_thread(shell, make.clone()).await?;
         match decide(shell, command).await {
             Err(problem) if problem.code == Code::RingChanged && Instant::now() < end => {}
             result => return result.map(|answer| (answer, made)),

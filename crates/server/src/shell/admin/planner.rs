@@ -8,29 +8,29 @@ use torc_core::cluster::{Chore, Planner};
 use crate::shell::state::Shell;
 
 /// How often the planner looks at the cluster.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 pub async fn drive_planner(shell: Rc<Shell>) {
     let mut planner = Planner::default();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let Some(chore) = look(&shell, &mut planner) else {
+        tokio::time::sleep(CHECK_EVERY).await;
+        let Some(task) = next_step(&shell, &mut planner) else {
             continue;
         };
-        match tokio::task::spawn_blocking(|| chore.work()).await {
-            Ok(Some(command)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(command),
+        match tokio::task::spawn_blocking(|| task.work()).await {
+            Ok(Some(command)) if !shell.shared.is_draining() => shell.engine.borrow_mut().propose(command),
             Ok(_) => {}
             Err(error) => tracing::error!(%error, "no plan could be made"),
         }
     }
 }
 
-fn look(shell: &Shell, planner: &mut Planner) -> Option<Chore> {
+fn next_step(shell: &Shell, planner: &mut Planner) -> Option<Chore> {
     let engine = shell.engine.borrow();
     let node = engine.node();
     if !node.group().is_leading() {
         *planner = Planner::default();
         return None;
     }
-    planner.look(shell.common.clock.now().time, node.ring().cluster(), &node.survey())
+    planner.look(shell.shared.clock.now().time, node.ring().cluster(), &node.survey())
 }

@@ -5,17 +5,17 @@ use std::time::Duration;
 use crate::shell::state::Shell;
 
 /// How long a node waits for the others to report on a Raft group.
-const CENSUS_TIME: Duration = Duration::from_millis(100);
+const POLL_TIME: Duration = Duration::from_millis(100);
 
 /// Brings this node's view of the groups up to date. A node without a vote hears of a group only if it asks.
-pub async fn look_at_groups(shell: &Shell) {
+pub async fn refresh_groups(shell: &Shell) {
     let groups = shell.engine.borrow().node().groups();
     if groups.iter().any(|group| group.is_founded && !group.is_sound_here()) {
-        take_census(shell).await;
+        poll_replica_status(shell).await;
     }
 }
 
-pub async fn take_census(shell: &Shell) {
-    shell.engine.borrow_mut().look_at_groups();
-    tokio::time::sleep(CENSUS_TIME).await;
+pub async fn poll_replica_status(shell: &Shell) {
+    shell.engine.borrow_mut().poll_groups();
+    tokio::time::sleep(POLL_TIME).await;
 }

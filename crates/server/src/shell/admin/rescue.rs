@@ -14,14 +14,14 @@ use torc_frontends::http::{Problem, RescueRequest, RescueView};
 use torc_txn::slots::SlotRange;
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
-use crate::shell::admin::replica_status::take_census;
+use crate::shell::admin::replica_status::poll_replica_status;
 use crate::shell::engine::notices::name;
 use crate::shell::state::Shell;
 
 /// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
 /// How long it waits for the nodes of a bucket to say what they hold.
-const CENSUS_TIME_MAX: Duration = Duration::from_secs(5);
+const POLL_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
 pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
@@ -33,7 +33,7 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
     };
     until(shell, LEADERLESS_TIME_MAX, is_clear).await;
     let stopped = stopped_groups(shell).await;
-    let (lost, ring) = (shell.engine.borrow().node().rescue_plan(), shell.common.ring());
+    let (lost, ring) = (shell.engine.borrow().node().rescue_plan(), shell.shared.ring());
     let mut plan = RescueView::of(ring.cluster(), lost.as_deref().unwrap_or_default());
     for group in stopped {
         match &group.verdict {
@@ -57,7 +57,7 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
 pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<RescueView, Problem> {
     let (lost, plan) = plan(shell).await?;
     plan.confirm(&agreed.remove)?;
-    let mut done = RescueView::of(shell.common.ring().cluster(), lost.as_deref().unwrap_or_default());
+    let mut done = RescueView::of(shell.shared.ring().cluster(), lost.as_deref().unwrap_or_default());
     let has_removed = lost.is_some();
     if let Some(lost) = lost {
         tracing::warn!(removed = ?agreed.remove, "an operator rescues the cluster group");
@@ -70,7 +70,7 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
                 tracing::warn!(%bucket, slots, rescue.last, rescue.is_whole = rescue.is_caught_up,
                     "an operator rescues a bucket");
                 match decide(shell, rescue.command.clone()).await {
-                    Ok(_) => done.add(bucket, group.id, Some(rescue), shell.common.ring().cluster()),
+                    Ok(_) => done.add(bucket, group.id, Some(rescue), shell.shared.ring().cluster()),
                     Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),
                     // The operator must still learn what was done before.
                     Err(mut problem) if problem.certainty == Certainty::Unknown => {
@@ -91,7 +91,7 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
 }
 
 async fn rescue_cluster_group(shell: &Shell, lost: Vec<NodeId>) -> Result<(), Problem> {
-    let before = shell.common.ring().epoch().number;
+    let before = shell.shared.ring().epoch().number;
     shell.engine.borrow_mut().rescue(lost.clone());
     let is_rescued = |cluster: &Cluster| cluster.epoch() > before && lost.iter().all(|id| cluster.was_removed(*id));
     if !until(shell, DECISION_TIME_MAX, |node| is_rescued(node.ring().cluster())).await {
@@ -122,9 +122,9 @@ impl fmt::Display for Stopped {
 
 /// In the order of their buckets and slots. Retries for a while if more replies may come.
 async fn stopped_groups(shell: &Shell) -> Vec<Stopped> {
-    let end = Instant::now() + CENSUS_TIME_MAX;
+    let end = Instant::now() + POLL_TIME_MAX;
     loop {
-        take_census(shell).await;
+        poll_replica_status(shell).await;
         let engine = shell.engine.borrow();
         let node = engine.node();
         let (verdicts, is_open) = (verdicts(node), |why: &NoRescue| match why {
@@ -156,7 +156,7 @@ fn verdicts(node: &Node) -> Vec<Stopped> {
 
 fn not_rescued(shell: &Shell, group: &Stopped, why: NoRescue) -> String {
     let whom = match why {
-        NoRescue::Unheard(node) => format!(" That node is {}.", name(&shell.common.ring(), node)),
+        NoRescue::Unheard(node) => format!(" That node is {}.", name(&shell.shared.ring(), node)),
         NoRescue::NotNeeded => String::new(),
     };
     format!("{group} is not rescued, because {why}.{whom}")

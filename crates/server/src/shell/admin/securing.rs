@@ -21,8 +21,8 @@ use crate::shell::state::Shell;
 const TRY_EVERY: Duration = Duration::from_millis(20);
 
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
-    let config = &shell.common.config;
-    if node == shell.common.id {
+    let config = &shell.shared.config;
+    if node == shell.shared.id {
         let (is_tls, is_tls_only) = (config.is_secured(), config.is_tls_only());
         return Some(LinkSecurity { is_tls, is_tls_only });
     }
@@ -30,7 +30,7 @@ fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
 }
 
 pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let cluster = ring.cluster();
     if cluster.is_secured() {
         return Err(access::Refusal::Secured.into());
@@ -53,7 +53,7 @@ pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
 
 pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<HttpReply, Problem> {
     need_majority(shell).await?;
-    let (plan, ring) = (plan(shell)?, shell.common.ring());
+    let (plan, ring) = (plan(shell)?, shell.shared.ring());
     request.epoch.map_or(Ok(()), |seen| ring.cluster().expect(seen))?;
     let authority = tls::clients::new_authority(now_seconds()).map_err(no_randomness)?;
     let command = ring.cluster().securing(|node| link_to(shell, node), authority);
@@ -67,15 +67,15 @@ pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<Http
 
 /// True for a node that is alone and has got its token or password, until its cluster is secured.
 pub fn is_due_alone(shell: &Shell) -> bool {
-    let ring = shell.common.ring();
-    shell.common.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
+    let ring = shell.shared.ring();
+    shell.shared.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
 }
 
 /// A node that is alone needs no operator's word: there is nobody else whom its secrets could reach.
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
-    let mut rings = shell.common.rings();
-    while shell.common.config.is_tls_only() && !shell.common.ring().cluster().is_secured() {
-        if !is_due_alone(&shell) || shell.common.is_draining() {
+    let mut rings = shell.shared.rings();
+    while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {
+        if !is_due_alone(&shell) || shell.shared.is_draining() {
             // The others may leave. The sender lives as long as the node.
             drop(rings.changed().await);
         } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
@@ -86,13 +86,13 @@ pub(super) async fn secure_alone(shell: Rc<Shell>) {
 }
 
 pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     let (trust, certificate) = (security.peer_trust(), security.client_certificate());
     let date = |seconds: u64| rfc3339(Wall(seconds * 1_000));
     NodeSecurity {
         node: config.name.clone(),
         secured: config.is_secured(),
-        cluster_secured: shell.common.ring().cluster().is_secured(),
+        cluster_secured: shell.shared.ring().cluster().is_secured(),
         allow: config.allow.iter().map(|allow| allow.name().to_owned()).collect(),
         tokens: trust.fingerprints.clone(),
         peer_certificate_expires: trust.expiry().map(date),
@@ -100,7 +100,7 @@ pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
         own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
         // It says where keys can be overheard.
         lacking: match rights {
-            Rights::Granted(_) => security.lacking.list(),
+            Rights::Granted(_) => security.insecure_clients.list(),
             Rights::Stranger | Rights::Open | Rights::Anonymous => Vec::new(),
         },
     }

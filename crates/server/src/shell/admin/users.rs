@@ -81,18 +81,18 @@ async fn with_new_key(
     let is_drawn = password.is_none();
     let secret = password.map_or_else(secrets::draw, Ok).map_err(no_randomness)?;
     secrets::check_key(secret.expose()).map_err(|why| Problem::bad_request(format!("the key is refused: {why}")))?;
-    if shell.common.security.peer_trust().has_token(&secret) {
+    if shell.shared.security.peer_trust().has_token(&secret) {
         let text = "the key is refused: it is the cluster's token, with which its user could join the cluster";
         return Err(Problem::bad_request(text));
     }
     let key = Key {
         id: KeyId(seed()),
         hash: secrets::hash(secret.expose()),
-        created_ms: shell.common.clock.now().wall.0,
+        created_ms: shell.shared.clock.now().wall.0,
         secret: is_sigv4.then(|| secret.clone()),
     };
     // The cluster does not know of the password file.
-    if shell.common.security.keyring().authenticate(None, key.hash).is_some() {
+    if shell.shared.security.keyring().authenticate(None, key.hash).is_some() {
         return Err(access::Refusal::KeyTaken.into());
     }
     let changed = UserChanged {

@@ -16,6 +16,14 @@ pub struct StatefulSet {
     api: Api,
 }
 
+/// A StatefulSet's `scale` subresource.
+struct Scale {
+    /// The desired number of pods.
+    replicas: usize,
+    /// The object's `resourceVersion`.
+    version: Value,
+}
+
 impl StatefulSet {
     /// # Errors
     /// This process does not run in a pod.
@@ -33,7 +41,7 @@ impl StatefulSet {
 
     /// Raises the number of pods to `least`. True if it was below. With no pods at all, an operator stops the cluster.
     pub async fn raise(&self, least: usize) -> anyhow::Result<bool> {
-        let (replicas, version) = self.replicas().await?;
+        let Scale { replicas, version } = self.read_scale().await?;
         if replicas == 0 || replicas >= least {
             return Ok(false);
         }
@@ -50,7 +58,7 @@ impl StatefulSet {
         let Some(found) = self.api.call(Method::GET, "api/v1", &claim, None).await? else {
             return Ok(true);
         };
-        if number < self.replicas().await?.0
+        if number < self.read_scale().await?.replicas
             || self
                 .api
                 .call(Method::GET, "api/v1", &format!("pods/{pod}"), None)
@@ -64,12 +72,14 @@ impl StatefulSet {
         Ok(true)
     }
 
-    /// The number of pods that there are to be, and the version of the object.
-    async fn replicas(&self) -> anyhow::Result<(usize, Value)> {
+    async fn read_scale(&self) -> anyhow::Result<Scale> {
         let mut scale = self.call_scale(Method::GET, None).await?;
         // The API leaves out a zero.
         let replicas = scale["spec"]["replicas"].as_u64().unwrap_or(0);
-        Ok((replicas as usize, scale["metadata"]["resourceVersion"].take()))
+        Ok(Scale {
+            replicas: replicas as usize,
+            version: scale["metadata"]["resourceVersion"].take(),
+        })
     }
 
     async fn patch_scale(&self, patch: &Value) -> anyhow::Result<()> {

@@ -15,36 +15,37 @@ use crate::shell::measures::exposition::Exposition;
 use crate::shell::state::Shell;
 pub(crate) use pods::start_founders;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs as long as the node, unless scaling is off.
 pub(crate) async fn drive(shell: Rc<Shell>) {
-    let config = &shell.common.config.scaling;
+    let config = &shell.shared.config.scaling;
     let Some(mode) = config.mode() else { return };
-    let mut scaler = Scaler::new(mode, config.limits(), shell.common.clock.now().time);
+    let mut scaler = Scaler::new(mode, config.limits(), shell.shared.clock.now().time);
     let mut excess = pods::stateful_set(config).map(|name| {
         tokio::task::spawn_local(pods::tend(Rc::clone(&shell), name.to_owned()));
         pods::Excess::default()
     });
-    while !shell.common.is_draining() {
-        let action = look(&shell, &mut scaler);
-        match action.or_else(|| excess.as_mut()?.look(&shell, scaler.state()).map(Action::Drain)) {
+    while !shell.shared.is_draining() {
+        let action = next_step(&shell, &mut scaler);
+        match action.or_else(|| excess.as_mut()?.check(&shell, scaler.state()).map(Action::Drain)) {
             Some(Action::Propose(command)) => shell.engine.borrow_mut().propose(command),
             Some(Action::Drain(change_request)) => drain(&shell, change_request).await,
             Some(Action::Execute(order)) => execute(&shell, &mut scaler, &order).await,
             None => {}
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_EVERY).await;
     }
 }
 
-fn look(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
+fn next_step(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
     let engine = shell.engine.borrow();
-    let (node, now) = (engine.node(), shell.common.clock.now().time);
+    let (node, now) = (engine.node(), shell.shared.clock.now().time);
     let action = scaler.look(now, node.group().is_leading(), node.ring().cluster(), &node.survey());
     let (state, mut scaling) = (scaler.state(), shell.scaling.borrow_mut());
     if scaling.state.replace(state) != Some(state) {
-        tracing::info!("autoscaler: {}", told(shell, state).1);
+        let (_, description) = describe(shell, state);
+        tracing::info!("autoscaler: {description}");
     }
     if state == State::Following {
         scaling.failure = None;
@@ -53,9 +54,9 @@ fn look(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
 }
 
 async fn drain(shell: &Shell, change_request: ChangeRequest) {
-    let (ring, survey) = (shell.common.ring(), shell.engine.borrow().node().survey());
+    let (ring, survey) = (shell.shared.ring(), shell.engine.borrow().node().survey());
     match tokio::task::spawn_blocking(move || change_request.preview(ring.cluster(), &survey)).await {
-        Ok(Ok(preview)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(preview.command),
+        Ok(Ok(preview)) if !shell.shared.is_draining() => shell.engine.borrow_mut().propose(preview.command),
         Ok(Ok(_)) => {}
         Ok(Err(objection)) => tracing::warn!(?objection, "autoscaler: all nodes stay: there is no plan for fewer"),
         Err(error) => tracing::error!(%error, "no plan could be made"),
@@ -63,10 +64,10 @@ async fn drain(shell: &Shell, change_request: ChangeRequest) {
 }
 
 async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
-    let Some(executor) = shell.common.config.scaling.executor() else {
+    let Some(executor) = shell.shared.config.scaling.executor() else {
         return;
     };
-    let (nodes, epoch) = (order.nodes, shell.common.ring().cluster().epoch());
+    let (nodes, epoch) = (order.nodes, shell.shared.ring().cluster().epoch());
     tracing::info!(removed = ?order.removed, "autoscaler: it orders {nodes} nodes");
     let result = executor::execute(&executor, order, epoch, executor::TIME_MAX).await;
     let failure = result
@@ -84,8 +85,8 @@ async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
 }
 
 /// A state's name, and a description for people.
-fn told(shell: &Shell, state: State) -> (ScalingState, String) {
-    let ring = shell.common.ring();
+fn describe(shell: &Shell, state: State) -> (ScalingState, String) {
+    let ring = shell.shared.ring();
     let name = |node| ring.member(node).map_or("a former member", |member| &member.name);
     match state {
         State::Following => (
@@ -121,9 +122,9 @@ pub(crate) fn view(shell: &Shell) -> Option<ScalingView> {
     let nodes_wanted = match scaling.state? {
         State::Following => None,
         State::Changing(nodes) | State::Proposing(nodes) => Some(nodes),
-        State::Missing(_) | State::Watching | State::Hot(_) => Some(shell.common.ring().members().len()),
+        State::Missing(_) | State::Watching | State::Hot(_) => Some(shell.shared.ring().members().len()),
     };
-    let (state, message) = told(shell, scaling.state?);
+    let (state, message) = describe(shell, scaling.state?);
     Some(ScalingView {
         state,
         message,

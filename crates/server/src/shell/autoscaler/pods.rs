@@ -47,8 +47,8 @@ pub(crate) fn start_founders(config: &Config) {
 pub(super) async fn tend(shell: Rc<Shell>, name: String) {
     let (leavers, mut failure) = (RefCell::new(Leavers::default()), Failure::default());
     let watch = async {
-        while !shell.common.is_draining() {
-            let ring = shell.common.ring();
+        while !shell.shared.is_draining() {
+            let ring = shell.shared.ring();
             leavers
                 .borrow_mut()
                 .note(ring.cluster(), handed_over(&shell, ring.cluster()));
@@ -69,7 +69,7 @@ pub(super) async fn tend(shell: Rc<Shell>, name: String) {
 
 async fn round(shell: &Shell, name: &str, leavers: &RefCell<Leavers>) -> anyhow::Result<()> {
     let is_leading = shell.engine.borrow().node().group().is_leading();
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     // A follower may not have heard yet that a leaving node is gone, and would bring its pod back.
     let members = ring
         .cluster()
@@ -139,8 +139,8 @@ pub(super) struct Excess(Option<Instant>);
 
 impl Excess {
     /// The request that drains the highest ordinals, once after each rest.
-    pub(super) fn look(&mut self, shell: &Shell, state: State) -> Option<ChangeRequest> {
-        let (config, ring) = (&shell.common.config.scaling, shell.common.ring());
+    pub(super) fn check(&mut self, shell: &Shell, state: State) -> Option<ChangeRequest> {
+        let (config, ring) = (&shell.shared.config.scaling, shell.shared.ring());
         let copies = ring
             .cluster()
             .placements()

@@ -24,19 +24,19 @@ const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
 
 /// Runs as long as the node.
 pub async fn drive(shell: Rc<Shell>) {
-    let (mut rings, mut schedule) = (shell.common.rings(), Schedule::default());
-    while !shell.common.is_draining() {
-        let (cluster, now) = (cluster(&shell), shell.common.clock.time());
+    let (mut rings, mut schedule) = (shell.shared.rings(), Schedule::default());
+    while !shell.shared.is_draining() {
+        let (cluster, now) = (cluster(&shell), shell.shared.clock.time());
         let is_due = cluster
             .backups()
-            .is_due(shell.common.config.backup.every_ms(), now_ms(&shell));
-        let is_turn = schedule.is_turn(now, is_due, &cluster, shell.common.id, is_leading(&shell));
+            .is_due(shell.shared.config.backup.every_ms(), now_ms(&shell));
+        let is_turn = schedule.is_turn(now, is_due, &cluster, shell.shared.id, is_leading(&shell));
         if !is_due {
             shell.health.borrow_mut().why_no_backup = None;
         }
         if let Some(job) = &cluster.backups().job {
             follow(&shell, job).await;
-            tidy(&shell, job).await;
+            discard_tables_if_failed(&shell, job).await;
             tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
             continue;
         }
@@ -62,8 +62,8 @@ async fn follow(shell: &Shell, begun: &Job) {
         tracing::warn!(why = problem.message, "this node takes no part in the job");
         !begun.settings
     });
-    let (mut rings, mut seen, mut seen_at) = (shell.common.rings(), Vec::new(), Instant::now());
-    while !shell.common.is_draining() {
+    let (mut rings, mut seen, mut seen_at) = (shell.shared.rings(), Vec::new(), Instant::now());
+    while !shell.shared.is_draining() {
         rings.mark_unchanged();
         let cluster = cluster(shell);
         let Some(job) = running(&cluster, begun.number) else {
@@ -78,7 +78,7 @@ async fn follow(shell: &Shell, begun: &Job) {
             seen_at.elapsed().as_millis() as u64,
         );
         let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
-        match job.duty(shell.common.id, settings, is_away, idle_ms, now_ms(shell)) {
+        match job.duty(shell.shared.id, settings, is_away, idle_ms, now_ms(shell)) {
             Duty::Wait => {}
             Duty::Propose(change) => propose(shell, job.number, change),
             Duty::Work(task) => {
@@ -91,14 +91,14 @@ async fn follow(shell: &Shell, begun: &Job) {
 }
 
 /// The end of a restore drops its hidden buckets. Its tables are in the pool, and one node gives them up.
-async fn tidy(shell: &Shell, job: &Job) {
+async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
     let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
     let has_failed =
         |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
     if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {
-        let (number, patience) = (job.number, archive::REQUEST_PATIENCE);
+        let (number, time_max) = (job.number, archive::REQUEST_TIME_MAX);
         let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
-        if let Err(error) = worker_thread::run(shell, patience, 0, Arc::default(), discard).await {
+        if let Err(error) = worker_thread::run(shell, time_max, 0, Arc::default(), discard).await {
             tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
         }
     }
@@ -117,14 +117,14 @@ async fn discard_files(shell: Rc<Shell>, number: u64) {
             worker.archive.discard_unfinished(&folder, &id).await;
             Ok(())
         };
-        if let Err(error) = worker_thread::run(&shell, archive::REQUEST_PATIENCE, 0, Arc::default(), discard).await {
+        if let Err(error) = worker_thread::run(&shell, archive::REQUEST_TIME_MAX, 0, Arc::default(), discard).await {
             tracing::warn!(%error, "the files of the failed backup take space until the next backup");
         }
     }
 }
 
 fn cluster(shell: &Shell) -> Arc<Cluster> {
-    Arc::clone(shell.common.ring().cluster())
+    Arc::clone(shell.shared.ring().cluster())
 }
 
 fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
@@ -132,7 +132,7 @@ fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
 }
 
 fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
-    let (engine, own) = (shell.engine.borrow(), shell.common.id);
+    let (engine, own) = (shell.engine.borrow(), shell.shared.id);
     ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)
 }
 
@@ -141,12 +141,12 @@ fn is_leading(shell: &Shell) -> bool {
 }
 
 fn now_ms(shell: &Shell) -> u64 {
-    shell.common.agreed_wall(shell.common.clock.now()).0
+    shell.shared.agreed_wall(shell.shared.clock.now()).0
 }
 
 /// It may get lost.
 fn propose(shell: &Shell, number: u64, change: JobChange) {
-    if !shell.common.is_draining() {
+    if !shell.shared.is_draining() {
         shell.engine.borrow_mut().propose(Command::Job { number, change });
     }
 }

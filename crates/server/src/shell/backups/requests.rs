@@ -23,6 +23,15 @@ use crate::shell::state::Shell;
 
 const DAY_MS: u64 = 86_400_000;
 
+/// A restore that is ready to begin.
+struct PlannedRestore {
+    /// The state of the cluster that it was planned for.
+    cluster: Arc<Cluster>,
+    job: Job,
+    /// What the operator is shown.
+    plan: RestorePlan,
+}
+
 pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, Problem> {
     let begun = match request {
         BackupRequest::Show => return Ok(HttpReply::document(&status(shell))),
@@ -31,12 +40,12 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
         BackupRequest::PlanRestore(request) => {
             return plan_restore(shell, request)
                 .await
-                .map(|(.., plan)| HttpReply::document(&plan));
+                .map(|planned| HttpReply::document(&planned.plan));
         }
         BackupRequest::Begin(request) => begin_backup(shell, request).await?,
         BackupRequest::Verify(request) => begin_verification(shell, request).await?,
         BackupRequest::Restore(request) => {
-            let (cluster, job, plan) = plan_restore(shell, request).await?;
+            let PlannedRestore { cluster, job, plan } = plan_restore(shell, request).await?;
             for note in plan.notes {
                 tracing::info!(backup = plan.backup, note, "a restore is asked for");
             }
@@ -49,7 +58,7 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
 }
 
 fn status(shell: &Shell) -> BackupStatus {
-    let (config, cluster) = (&shell.common.config.backup, cluster(shell));
+    let (config, cluster) = (&shell.shared.config.backup, cluster(shell));
     let last_good = cluster.backups().last_good.as_ref();
     BackupStatus {
         target: Some(config.to.clone()).filter(|to| !to.is_empty()),
@@ -63,7 +72,7 @@ fn status(shell: &Shell) -> BackupStatus {
 }
 
 pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<BackupJob, Problem> {
-    let (config, cluster) = (&shell.common.config, idle_cluster(shell).await?);
+    let (config, cluster) = (&shell.shared.config, idle_cluster(shell).await?);
     let mut plan = save::Plan {
         cluster_name: config.cluster.clone(),
         is_full: request.full,
@@ -118,13 +127,13 @@ async fn begin_verification(shell: &Shell, request: Verification) -> Result<Back
     let plan = tasks::Verification {
         manifest: found.path,
         takes_plain: request.unencrypted,
-        bytes_per_second: (request.bytes_per_second).unwrap_or(shell.common.config.backup.bytes_per_second.0),
+        bytes_per_second: (request.bytes_per_second).unwrap_or(shell.shared.config.backup.bytes_per_second.0),
     };
     let job = new_job(shell, JobKind::Verification, &found.id, &plan, vec![Task::default()]).await?;
     begin(shell, &cluster, job).await
 }
 
-async fn plan_restore(shell: &Shell, request: Restore) -> Result<(Arc<Cluster>, Job, RestorePlan), Problem> {
+async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore, Problem> {
     let now_ms = now_ms(shell);
     let request = restore::Request {
         wanted: request.wanted()?,
@@ -183,7 +192,11 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<(Arc<Cluster>, 
         notes,
     };
     let job = new_job(shell, JobKind::Restore, manifest.id(), &plan, tasks).await?;
-    Ok((cluster, job, view))
+    Ok(PlannedRestore {
+        cluster,
+        job,
+        plan: view,
+    })
 }
 
 fn moment(text: &str, now_ms: u64) -> Result<u64, Problem> {
@@ -293,7 +306,7 @@ async fn with_settings<T: Send + 'static>(
     shell: &Shell,
     read: fn(&BackupConfig) -> torc_backup::Result<T>,
 ) -> Result<T, Problem> {
-    let config = shell.common.config.backup.clone();
+    let config = shell.shared.config.backup.clone();
     let read = tokio::task::spawn_blocking(move || read(&config)).await;
     read.map_err(|error| undecided(&error.to_string()))?.map_err(problem)
 }
@@ -302,7 +315,7 @@ async fn at_target<T: Send + 'static>(
     shell: &Shell,
     work: impl AsyncFnOnce(&Worker) -> torc_backup::Result<T> + Send + 'static,
 ) -> Result<T, Problem> {
-    worker_thread::run(shell, archive::REQUEST_PATIENCE, 0, Arc::default(), work)
+    worker_thread::run(shell, archive::REQUEST_TIME_MAX, 0, Arc::default(), work)
         .await
         .map_err(problem)
 }

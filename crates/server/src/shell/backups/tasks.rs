@@ -50,11 +50,11 @@ pub(super) async fn run(shell: &Shell, cluster: &Arc<Cluster>, number: u64, at: 
         at,
         progress,
     };
-    let mut rings = shell.common.rings();
-    let is_own = |job: &Job| job.tasks[at].worker == Some(shell.common.id) && job.tasks[at].result.is_none();
+    let mut rings = shell.shared.rings();
+    let is_own = |job: &Job| job.tasks[at].worker == Some(shell.shared.id) && job.tasks[at].result.is_none();
     tokio::select! {
         biased;
-        () = shell.common.reached(Stage::Draining) => {}
+        () = shell.shared.reached(Stage::Draining) => {}
         () = async { drop(rings.wait_for(|ring| !running(ring.cluster(), number).is_some_and(is_own)).await) } => {}
         () = task.work_and_tell(cluster) => {}
     }
@@ -82,9 +82,9 @@ impl Task<'_> {
         if matches!(error, Some(Error::Damaged { .. })) {
             drop(self.decide(|_| JobChange::NeedFull).await);
         }
-        let text = error.map(|error| format!("at node '{}': {error}", shell.common.config.name));
+        let text = error.map(|error| format!("at node '{}': {error}", shell.shared.config.name));
         let end = JobChange::End {
-            worker: Some(shell.common.id),
+            worker: Some(shell.shared.id),
             error: text.map(|text| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()),
             at_ms: now_ms(shell),
         };
@@ -94,7 +94,7 @@ impl Task<'_> {
     fn report(&self, result: Option<Bytes>) -> JobChange {
         JobChange::Report {
             task: self.at as u32,
-            worker: self.shell.common.id,
+            worker: self.shell.shared.id,
             progress: *self.progress.lock().unwrap_or_else(PoisonError::into_inner),
             result,
             at_ms: now_ms(self.shell),
@@ -108,7 +108,7 @@ impl Task<'_> {
                 let plan: save::Plan = self.plan()?;
                 let rate = plan.bytes_per_second;
                 return self
-                    .aside(rate, async move |worker| {
+                    .on_worker_thread(rate, async move |worker| {
                         plan.run(worker, &cluster, &job, at, now_ms).await
                     })
                     .await;
@@ -123,7 +123,7 @@ impl Task<'_> {
                     )
                     .await
                 };
-                self.aside(plan.bytes_per_second, work).await?;
+                self.on_worker_thread(plan.bytes_per_second, work).await?;
             }
             JobKind::Restore => {
                 let plan: restore::Plan = self.plan()?;
@@ -132,7 +132,7 @@ impl Task<'_> {
                     Step::Publish => self.publish(plan).await?,
                     step => {
                         let rate = plan.bytes_per_second;
-                        self.aside(rate, async move |worker| {
+                        self.on_worker_thread(rate, async move |worker| {
                             plan.load(worker, &cluster, job.number, step).await
                         })
                         .await?;
@@ -154,8 +154,8 @@ impl Task<'_> {
     }
 
     /// The cluster group changes no bucket's replication while that bucket moves.
-    async fn adjust_pool(&self, plan: &restore::Plan) -> Result<()> {
-        let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.patience());
+    async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
+        let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.time_max());
         let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);
         while let Err(problem) = self.decide_command(make.clone()).await {
             if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
@@ -172,13 +172,13 @@ impl Task<'_> {
     async fn publish(&self, plan: restore::Plan) -> Result<()> {
         let (shell, number, (path, takes_plain)) =
             (self.shell, self.job.number, (plan.manifest.clone(), plan.takes_plain));
-        let manifest = self.aside(0, async move |worker| worker.archive.manifest(&path, takes_plain).await);
+        let manifest = self.on_worker_thread(0, async move |worker| worker.archive.manifest(&path, takes_plain).await);
         let both = Arc::new((plan, manifest.await?));
         let ((plan, manifest), shared) = (&*both, Arc::clone(&both));
         self.decide(move |cluster| shared.0.to_publish(cluster, &shared.1))
             .await?;
         if plan.has_tables() {
-            self.aside(0, async move |worker| restore::install_tables(worker, number).await)
+            self.on_worker_thread(0, async move |worker| restore::install_tables(worker, number).await)
                 .await?;
         }
         if plan.is_all && manifest.events != cluster(shell).catalog().events() {
@@ -189,25 +189,25 @@ impl Task<'_> {
         for change in plan.to_add_users(manifest, &cluster(shell))? {
             users::make(shell, change).await.map_err(refused)?;
         }
-        self.adjust_pool(plan).await
+        self.adjust_tables_bucket(plan).await
     }
 
-    fn patience(&self) -> Duration {
-        Duration::from_secs(self.shell.common.config.backup.patience_seconds)
+    fn time_max(&self) -> Duration {
+        Duration::from_secs(self.shell.shared.config.backup.patience_seconds)
     }
 
     fn plan<T: DeserializeOwned>(&self) -> Result<T> {
         serde_json::from_slice(&self.job.plan).map_err(|_| save::unknown_job())
     }
 
-    async fn aside<T: Send + 'static>(
+    async fn on_worker_thread<T: Send + 'static>(
         &self,
         bytes_per_second: u64,
         work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         worker_thread::run(
             self.shell,
-            self.patience(),
+            self.time_max(),
             bytes_per_second,
             Arc::clone(&self.progress),
             work,

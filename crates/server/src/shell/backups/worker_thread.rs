@@ -15,12 +15,12 @@ use crate::shell::state::Shell;
 /// The work ends when this is dropped. It waits for the target and for buckets with `patience`.
 pub(super) async fn run<T: Send + 'static>(
     shell: &Shell,
-    patience: Duration,
+    time_max: Duration,
     bytes_per_second: u64,
     progress: Arc<Mutex<Progress>>,
     work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let (config, (asks, asked)) = (shell.common.config.backup.clone(), mpsc::unbounded_channel());
+    let (config, (asks, asked)) = (shell.shared.config.backup.clone(), mpsc::unbounded_channel());
     let (mut sender, result) = oneshot::channel();
     let clock = Clock::new(super::now_ms(shell));
     let on_thread = move || {
@@ -34,8 +34,8 @@ pub(super) async fn run<T: Send + 'static>(
         };
         let done = runtime.block_on(async {
             let hangs = format!("{} gives no answer", config.to);
-            let opening = tokio::task::spawn_blocking(move || archive::open(&config, patience));
-            let Ok(Ok(archive)) = tokio::time::timeout(3 * patience, opening).await else {
+            let opening = tokio::task::spawn_blocking(move || archive::open(&config, time_max));
+            let Ok(Ok(archive)) = tokio::time::timeout(3 * time_max, opening).await else {
                 return Err(Error::Target(hangs));
             };
             let mut worker = Worker::new(archive?, bytes_per_second, progress, asks);

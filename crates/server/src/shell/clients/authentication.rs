@@ -14,10 +14,10 @@ use torc_host::config::Allow;
 use crate::shell::clients::Client;
 use crate::shell::security::Security;
 use crate::shell::security::audit::Refusal;
-use crate::shell::security::insecure_clients::Connected;
+use crate::shell::security::insecure_clients::{Connected, Kind};
 
-const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
-const STRANGERS_MAX: usize = 1_024;
+const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(10);
+const UNAUTHENTICATED_MAX: usize = 1_024;
 
 /// The part of a [`Client`] that says who it is.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Caller {
     identity: RefCell<Rc<Identity>>,
     pub is_tls: Cell<bool>,
     /// The task that closes the connection unless it shows a key.
-    stranger: RefCell<Option<AbortHandle>>,
+    authentication_timer: RefCell<Option<AbortHandle>>,
     /// The credential with which it was last served, and its entry among those that lack a key or TLS.
     served: RefCell<Option<(Credential, Option<Connected>)>>,
 }
@@ -35,7 +35,7 @@ impl Caller {
         Self {
             identity: RefCell::new(Rc::new(identity)),
             is_tls: Cell::new(false),
-            stranger: RefCell::default(),
+            authentication_timer: RefCell::default(),
             served: RefCell::default(),
         }
     }
@@ -46,8 +46,8 @@ impl Caller {
     }
 
     /// It has shown a key, or has gone: the limits on strangers no longer apply.
-    pub fn cease_to_be_stranger(&self) {
-        if let Some(task) = self.stranger.take() {
+    pub fn stop_authentication_timer(&self) {
+        if let Some(task) = self.authentication_timer.take() {
             task.abort();
         }
     }
@@ -74,23 +74,23 @@ impl Security {
     /// Gives a connection this identity. If that is a stranger's, its time begins, unless it runs already.
     pub fn identify(&self, client: &Rc<Client>, identity: Identity) {
         let caller = &client.caller;
-        let is_stranger = identity.rights == Rights::Stranger;
+        let is_unauthenticated = identity.rights == Rights::Stranger;
         caller.identity.replace(Rc::new(identity));
-        if !is_stranger {
-            return caller.cease_to_be_stranger();
-        } else if caller.stranger.borrow().is_some() {
+        if !is_unauthenticated {
+            return caller.stop_authentication_timer();
+        } else if caller.authentication_timer.borrow().is_some() {
             return;
         }
         // Half of the connections are always left for users.
-        let seats_max = (client.connections_max() / 2).clamp(1, STRANGERS_MAX);
-        let mut seat = self.strangers.seat(client.address().ip(), seats_max);
+        let seats_max = (client.connections_max() / 2).clamp(1, UNAUTHENTICATED_MAX);
+        let mut seat = self.unauthenticated.seat(client.address().ip(), seats_max);
         let client = Rc::clone(client);
         let task = spawn_local(async move {
-            let _ = timeout(STRANGER_TIME_MAX, &mut seat.replaced).await;
+            let _ = timeout(AUTHENTICATION_TIME_MAX, &mut seat.replaced).await;
             drop(seat);
             client.cut();
         });
-        caller.stranger.replace(Some(task.abort_handle()));
+        caller.authentication_timer.replace(Some(task.abort_handle()));
     }
 
     /// Whose key this is. A wrong one is logged, but neither it nor the name that came with it, which may be a key.
@@ -130,8 +130,15 @@ impl Security {
             Rights::Granted(_) => Some(who.user.clone()),
         };
         let is_lacking = user.is_none() || is_exposed(client);
-        let kind = (user, client.address().ip().to_canonical(), client.caller.is_tls.get());
-        *served = Some((who.credential, is_lacking.then(|| self.lacking.note(kind)).flatten()));
+        let kind = Kind {
+            user,
+            host: client.address().ip().to_canonical(),
+            is_tls: client.caller.is_tls.get(),
+        };
+        *served = Some((
+            who.credential,
+            is_lacking.then(|| self.insecure_clients.note(kind)).flatten(),
+        ));
     }
 }
 

@@ -22,7 +22,7 @@ use torc_frontends::resp::Ticket;
 
 use crate::shell::clients::Clients;
 use crate::shell::clients::authentication::Caller;
-use crate::shell::clients::memory_budget::{OWN_BYTES, Share};
+use crate::shell::clients::memory_budget::{MemoryShare, OWN_BYTES};
 
 /// A client that has read this much of its replies is making progress.
 const PROGRESS_BYTES: usize = 64 << 10;
@@ -93,7 +93,7 @@ pub struct Client {
     /// It ends with the replies to its next command or pipeline.
     pub has_last_command: Cell<bool>,
     wakes_next_round: Cell<bool>,
-    share: Share,
+    share: MemoryShare,
 }
 
 impl Client {
@@ -114,7 +114,7 @@ impl Client {
             is_of_redis: Cell::new(false),
             has_last_command: Cell::new(false),
             wakes_next_round: Cell::new(false),
-            share: Share::new(clients),
+            share: MemoryShare::new(clients),
         }
     }
 
@@ -199,12 +199,12 @@ impl Client {
     /// Enters another state and restarts its timeout.
     pub fn enter(&self, state: State) {
         if self.state.replace(state) != state {
-            self.get_on();
+            self.restart_timeout();
         }
     }
 
     /// Restarts its timeout in the same state: another request has arrived.
-    pub fn get_on(&self) {
+    pub fn restart_timeout(&self) {
         self.rounds.set(0);
         self.read_bytes.set(0);
         if self.ending.get() == Ending::Late {
@@ -217,7 +217,7 @@ impl Client {
         let read = self.read_bytes.get() + bytes;
         self.read_bytes.set(read);
         if read >= PROGRESS_BYTES && read >= self.share.due_while_short() / PROGRESS_PARTS {
-            self.get_on();
+            self.restart_timeout();
         }
     }
 
@@ -301,7 +301,7 @@ impl Client {
         if self.wakes_next_round.take() || (rounds == 1 && self.is_silent() && self.share.is_taken()) {
             self.wake();
         }
-        let most = clients.patience.rounds(state, is_short && self.share.is_taken());
+        let most = clients.timeouts.rounds(state, is_short && self.share.is_taken());
         // A connection that was already told to end, and is in the same state, is not told again.
         let is_told = match self.ending.get() {
             Ending::Never => false,

@@ -17,9 +17,9 @@ const STEP_BYTES: usize = 64 << 10;
 const MEMORY_PER_BYTE: usize = 2;
 
 /// Memory may be freed in a moment: a request that finds none retries after this time.
-pub const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
+pub const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The retries after which such a request is refused.
-pub const LOOKS_MAX: u32 = 10;
+pub const MEMORY_RETRIES_MAX: u32 = 10;
 
 #[derive(Debug)]
 pub struct MemoryBudget {
@@ -118,7 +118,7 @@ impl Drop for Unverified<'_> {
 /// What one connection has taken. It is given back when the last request of the connection is answered, even if the
 /// client has long gone.
 #[derive(Debug)]
-pub struct Share {
+pub struct MemoryShare {
     pub(super) clients: Arc<Clients>,
     taken: Cell<usize>,
     /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it
@@ -126,7 +126,7 @@ pub struct Share {
     granted: Cell<usize>,
 }
 
-impl Share {
+impl MemoryShare {
     pub fn new(clients: Arc<Clients>) -> Self {
         Self {
             clients,
@@ -181,7 +181,7 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for MemoryShare {
     fn drop(&mut self) {
         self.holds(0);
     }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn what_is_small_takes_nothing_from_the_others() {
         let clients = clients();
-        let share = Share::new(Arc::clone(&clients));
+        let share = MemoryShare::new(Arc::clone(&clients));
         share.holds(OWN_BYTES);
         assert_eq!(clients.memory_budget.taken(), 0);
         share.holds(OWN_BYTES + 1);
@@ -219,7 +219,10 @@ mod tests {
     #[test]
     fn an_answer_keeps_its_memory_before_the_connection_counts_anew() {
         let clients = clients();
-        let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        let (share, other) = (
+            MemoryShare::new(Arc::clone(&clients)),
+            MemoryShare::new(Arc::clone(&clients)),
+        );
         share.holds_more(3 * MIB);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
@@ -231,7 +234,7 @@ mod tests {
     #[test]
     fn an_overdrawn_budget_is_no_permission() {
         let clients = clients();
-        let share = Share::new(Arc::clone(&clients));
+        let share = MemoryShare::new(Arc::clone(&clients));
         share.holds_more(6 * MIB);
         assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had reserved it");
         share.holds(9 * MIB);
@@ -241,7 +244,10 @@ mod tests {
     #[test]
     fn connections_share_what_the_rest_of_the_node_leaves() {
         let clients = clients();
-        let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        let (share, other) = (
+            MemoryShare::new(Arc::clone(&clients)),
+            MemoryShare::new(Arc::clone(&clients)),
+        );
         clients.memory_budget.set_spare(6 * MIB);
         assert_eq!(share.may_hold(), 3 * MIB + OWN_BYTES);
         share.holds(2 * MIB + OWN_BYTES);
@@ -251,7 +257,10 @@ mod tests {
     #[test]
     fn a_connection_has_its_own_whatever_the_others_hold_and_their_share_when_they_go() {
         let clients = clients();
-        let (greedy, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        let (greedy, other) = (
+            MemoryShare::new(Arc::clone(&clients)),
+            MemoryShare::new(Arc::clone(&clients)),
+        );
         assert_eq!(greedy.may_hold(), 4 * MIB + OWN_BYTES);
         greedy.holds(3 * MIB + OWN_BYTES);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);

@@ -19,9 +19,9 @@ use torc_frontends::resp::{Channels, Shared};
 use torc_host::config::LimitsConfig;
 
 pub use client::{Client, Ending, State, read_bytes};
-pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share, Unverified};
+pub use memory_budget::{MEMORY_RETRIES_MAX, MEMORY_RETRY_AFTER, MemoryBudget, MemoryShare, OWN_BYTES, Unverified};
 pub use open_files::{connections_max, raise_files_limit};
-pub use stream::Watched;
+pub use stream::TrackedStream;
 pub use timeouts::{ROUND, Timeouts};
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
@@ -40,11 +40,11 @@ pub struct Clients {
     /// The memory that all of them may hold.
     pub memory_budget: MemoryBudget,
     /// Their timeouts.
-    pub patience: Timeouts,
+    pub timeouts: Timeouts,
     /// What they have subscribed to.
     pub channels: Arc<Channels>,
     /// All that Redis connections share.
-    pub shared: Arc<Shared>,
+    pub resp: Arc<Shared>,
     /// By shard, the subscribers that are behind and wait for their turn.
     pub behind: Box<[Turns]>,
     /// How many wait in a blocking command.
@@ -92,8 +92,8 @@ impl Clients {
         Self {
             max: AtomicUsize::new(max),
             memory_budget: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
-            patience: Timeouts::new(limits),
-            shared: Arc::new(Shared::new(Arc::clone(&channels))),
+            timeouts: Timeouts::new(limits),
+            resp: Arc::new(Shared::new(Arc::clone(&channels))),
             channels,
             behind: (0..shards).map(|_| Turns::default()).collect(),
             blocked: AtomicU64::new(0),
@@ -192,12 +192,14 @@ impl Clients {
         self.open.iter().map(|open| open.load(Ordering::Relaxed))
     }
 
-    /// Connections accepted and refused so far.
-    pub fn counts(&self) -> (u64, u64) {
-        (
-            self.accepted.load(Ordering::Relaxed),
-            self.refused.load(Ordering::Relaxed),
-        )
+    /// Connections accepted so far.
+    pub fn accepted(&self) -> u64 {
+        self.accepted.load(Ordering::Relaxed)
+    }
+
+    /// Connections refused so far, because the limit was reached.
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
     }
 
     /// Counts a connection that timed out in this state.
@@ -233,7 +235,7 @@ mod tests {
         let clients = clients(4, 3);
         let mut admitted: Vec<Admitted> = std::iter::from_fn(|| clients.admit()).collect();
         assert_eq!(clients.open_by_shard().collect::<Vec<_>>(), [0, 2, 2]);
-        assert_eq!(clients.counts(), (4, 1));
+        assert_eq!((clients.accepted(), clients.refused()), (4, 1));
         // A closed connection frees a slot on its own shard.
         let shard = admitted.remove(1).shard;
         let next = clients.admit().expect("there is room for one");

@@ -19,7 +19,7 @@ const CONNECTIONS_MIN: usize = 16;
 /// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, of
 /// the address that has most of those. So neither idle sockets nor one machine's flood keep a member out. If all have
 /// said it, the new one is closed.
-pub const STRANGERS_MAX: usize = 64;
+pub const INBOUND_HANDSHAKES_MAX: usize = 64;
 
 /// Raises the limit of open files as far as the system allows.
 pub fn raise_files_limit() {
@@ -46,7 +46,7 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
         + NODE_FILES
         + FILES_OF_A_SHARD * usize::from(config.shards())
         + FILES_OF_A_PEER * members
-        + STRANGERS_MAX;
+        + INBOUND_HANDSHAKES_MAX;
     let left = files.saturating_sub(kept);
     ensure!(
         left >= CONNECTIONS_MIN,

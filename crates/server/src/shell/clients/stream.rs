@@ -11,14 +11,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::shell::clients::{Client, State};
 use crate::shell::net::stream::Stream;
 
-pub struct Watched {
+pub struct TrackedStream {
     stream: Stream,
     client: Rc<Client>,
     /// Bytes arrived while the node was serving a request: the next one may have begun.
     is_ahead: Cell<bool>,
 }
 
-impl Watched {
+impl TrackedStream {
     pub fn new(stream: Stream, client: Rc<Client>) -> Self {
         Self {
             stream,
@@ -34,7 +34,7 @@ impl Watched {
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for TrackedStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let before = into.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(context, into);
@@ -49,7 +49,7 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for TrackedStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.written(written)

@@ -9,18 +9,18 @@ use torc_store::Store;
 
 use crate::shell::engine::Engine;
 use crate::shell::engine::bursts::TURN_INPUTS_MAX;
-use crate::shell::system::queues::Handover;
+use crate::shell::system::queues::BatchQueue;
 
 /// The queue between the store's threads and the node's.
 #[derive(Debug, Default)]
 pub struct Completions {
-    replies: Handover<(Token, StoreReply)>,
+    replies: BatchQueue<(Token, StoreReply)>,
     health: Mutex<Option<StoreHealth>>,
 }
 
 impl torc_store::Completions for Completions {
     fn stored(&self, batch: &mut Vec<(Token, StoreReply)>) {
-        self.replies.leave(batch);
+        self.replies.put(batch);
     }
 
     fn health(&self, health: StoreHealth) {

@@ -35,47 +35,47 @@ use torc_frontends::requests::Operation;
 use torc_store::Store;
 
 use crate::shell::budget::Budget;
-use crate::shell::clients::{OWN_BYTES, Share};
+use crate::shell::clients::{MemoryShare, OWN_BYTES};
 use crate::shell::links::{Links, Postponed, Resumed, without_answer};
 use crate::shell::measures::hot_keys::HotKeys;
-use crate::shell::measures::requests::Measures;
-use crate::shell::shared::Common;
+use crate::shell::measures::requests::RequestMeasures;
+use crate::shell::shared::SharedState;
 use crate::shell::system::clock::Clock;
 use bursts::{Burst, TURN_INPUTS_MAX};
 use decisions::Decisions;
-use pubsub::Published;
-use subscriptions::Follower;
-use waiters::{Slots, Subject, Waiter, Waiting, may_block};
+use pubsub::DeliveryQueue;
+use subscriptions::RemoteClients;
+use waiters::{Slab, Subject, Waiter, Waiting, may_block};
 
 /// How often the clients' memory budget is recomputed, and the store is told whether there are any, in milliseconds.
 const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
 pub struct Engine {
-    common: Arc<Common>,
+    shared: Arc<SharedState>,
     node: Node,
     store: Store,
     /// The connections to the other nodes.
     pub links: Links,
     /// Request metrics.
-    pub measures: Measures,
+    pub measures: RequestMeasures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
     /// Proposals to the cluster group that requests wait for.
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
-    pub published: Rc<Published>,
-    presence: Follower,
+    pub pubsub: Rc<DeliveryQueue>,
+    remote_clients: RemoteClients,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Failures of messages that a full queue refused, to be fed back to the core.
     unsent: VecDeque<Input>,
-    waiters: Slots<Waiting>,
+    waiters: Slab<Waiting>,
     clock: Clock,
     now: Now,
     slow_us: u64,
     /// The part of the clients' memory budget that reads have taken.
-    share: Share,
+    share: MemoryShare,
     budget: Budget,
     budget_at: Time,
     /// The inputs whose messages and commits have not left yet.
@@ -88,40 +88,40 @@ pub struct Engine {
 impl Engine {
     /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer
     /// than `slow_ms` are logged; 0 logs none.
-    pub fn new(mut node: Node, store: Store, mut links: Links, common: &Arc<Common>, out: Outbox) -> Self {
-        let (clock, budget) = (common.clock, Budget::of(&common.config));
+    pub fn new(mut node: Node, store: Store, mut links: Links, shared: &Arc<SharedState>, out: Outbox) -> Self {
+        let (clock, budget) = (shared.clock, Budget::of(&shared.config));
         node.set_backlog_bytes_max(budget.backlog());
         node.set_hint_limits(budget.hints());
         links.share(budget.peer_queues());
-        common.clients.channels.limit_unread(budget.unread_messages());
-        common.clients.channels.roster.limit(budget.roster());
+        shared.clients.channels.limit_unread(budget.unread_messages());
+        shared.clients.channels.roster.limit(budget.subscription_registry());
         let mut engine = Self {
-            common: Arc::clone(common),
+            shared: Arc::clone(shared),
             node,
             store,
             links,
-            measures: Measures::default(),
+            measures: RequestMeasures::default(),
             hot_keys: HotKeys::default(),
             decisions: Decisions::default(),
-            published: Rc::new(Published::new(Arc::clone(&common.clients))),
-            presence: Follower::default(),
+            pubsub: Rc::new(DeliveryQueue::new(Arc::clone(&shared.clients))),
+            remote_clients: RemoteClients::default(),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),
-            waiters: Slots::default(),
+            waiters: Slab::default(),
             clock,
             now: clock.now(),
-            slow_us: common.config.slow_ms.saturating_mul(1_000),
-            share: Share::new(Arc::clone(&common.clients)),
+            slow_us: shared.config.slow_ms.saturating_mul(1_000),
+            share: MemoryShare::new(Arc::clone(&shared.clients)),
             budget,
             budget_at: Time(0),
             burst: Rc::default(),
             due: Time::NEVER,
             health: StoreHealth::default(),
         };
-        engine.on_ring(common.ring());
+        engine.on_ring(shared.ring());
         engine.run_effects();
-        let address = common.config.advertised_to_clients();
+        let address = shared.config.advertised_to_clients();
         engine.node.serve_clients(engine.now, &address, &mut engine.out);
         engine.run_effects();
         engine
@@ -135,10 +135,10 @@ impl Engine {
         if self.burst.is_long(self.now.time) {
             self.store.write_out();
         }
-        self.published.begin_turn();
+        self.pubsub.begin_turn();
         if self.now.time >= self.budget_at {
             self.budget_at = self.now.time.plus_ms(BUDGET_MS);
-            self.common
+            self.shared
                 .clients
                 .memory_budget
                 .set_spare(self.budget.clients(self.held_bytes()));
@@ -157,10 +157,10 @@ impl Engine {
 
     /// What the node holds beside the store and the clients' shared memory.
     fn held_bytes(&self) -> usize {
-        let connections = self.common.clients.open() * OWN_BYTES;
-        let roster = self.common.clients.channels.roster.bytes();
+        let connections = self.shared.clients.open() * OWN_BYTES;
+        let roster = self.shared.clients.channels.roster.bytes();
         let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
-        in_core + self.links.queued_bytes() + self.published.bytes() + roster + connections
+        in_core + self.links.queued_bytes() + self.pubsub.bytes() + roster + connections
     }
 
     /// The clocks of this turn.
@@ -197,7 +197,7 @@ impl Engine {
     /// Runs a command that arrived at `since` on another thread, which could not try the in-memory fast path itself.
     pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
         // That path reserves no memory, and the other thread keeps whatever it is handed.
-        if self.common.clients.memory_budget.is_short() {
+        if self.shared.clients.memory_budget.is_short() {
             self.update_memory_budget();
             return self.request_of(command, waiter, since);
         }
@@ -221,7 +221,7 @@ impl Engine {
         let may_block = may_block(&command);
         if may_block {
             waiter.blocks_as(self.waiters.next_number());
-            self.common
+            self.shared
                 .clients
                 .blocked
                 .fetch_add(waiter.is_for_client().into(), Ordering::Relaxed);
@@ -251,7 +251,7 @@ impl Engine {
     }
 
     /// Subscriptions or connections of this node's clients have changed.
-    pub fn change_presence(&mut self, changes: Vec<Change>) {
+    pub fn change_subscriptions(&mut self, changes: Vec<Change>) {
         self.begin_turn();
         self.step(Input::Presence(changes));
     }
@@ -263,7 +263,7 @@ impl Engine {
     }
 
     /// Updates the topology that clients are given.
-    pub fn look_at_clients(&mut self) {
+    pub fn refresh_topology(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtClients);
     }
@@ -288,7 +288,7 @@ impl Engine {
 
     /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses
     /// those that have waited too long. True if there is more to do in another turn.
-    pub fn go_on_reading(&mut self, from: NodeId) -> bool {
+    pub fn resume_reads(&mut self, from: NodeId) -> bool {
         for _ in 0..TURN_INPUTS_MAX {
             let Some(resumed) = self.links.next_postponed(from, self.now.time) else {
                 return false;
@@ -325,7 +325,7 @@ impl Engine {
     }
 
     /// Asks the nodes of all consistent buckets what they know. Their answers come later.
-    pub fn look_at_groups(&mut self) {
+    pub fn poll_groups(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtGroups);
     }
@@ -403,7 +403,7 @@ impl Engine {
         }
         self.store.write_out();
         self.links.write_out();
-        self.common.set_peers_wall_at_start(self.node.peers_wall_at_start());
+        self.shared.set_peers_wall_at_start(self.node.peers_wall_at_start());
         self.due = self.node.next_deadline().max(self.now.time);
         self.due
     }
@@ -455,11 +455,11 @@ impl Engine {
                     // A node of an older release lets its clients publish there.
                     Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
                     Effect::Published { channel, message } if channel == torc_redis::CLIENTS_CHANNEL => {
-                        self.common.clients.shared.mailboxes.on_message(&message);
+                        self.shared.clients.resp.mailboxes.on_message(&message);
                     }
-                    Effect::Published { channel, message } => self.published.put(&channel, &message),
-                    Effect::Presence(update) => self.presence.on_update(update, &self.common),
-                    Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),
+                    Effect::Published { channel, message } => self.pubsub.put(&channel, &message),
+                    Effect::Presence(update) => self.remote_clients.on_update(update, &self.shared),
+                    Effect::Topology(topology) => self.remote_clients.on_topology(&topology, &self.shared),
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }
@@ -485,8 +485,8 @@ impl Engine {
 
     fn on_ring(&mut self, ring: Arc<Ring>) {
         let members = ring.members().iter().map(|member| member.id);
-        self.links.set_peers(members.filter(|id| *id != self.common.id));
-        self.common.set_ring(ring);
+        self.links.set_peers(members.filter(|id| *id != self.shared.id));
+        self.shared.set_ring(ring);
     }
 
     /// Queues a message. If the queue is full, whoever waits for it is notified, here or at the peer.
@@ -527,14 +527,14 @@ impl Engine {
         };
         let took_us = self.now.time.0.saturating_sub(waiting.started.0);
         if waiting.may_block {
-            self.common
+            self.shared
                 .clients
                 .blocked
                 .fetch_sub(waiting.waiter.is_for_client().into(), Ordering::Relaxed);
         } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
-                slow_requests::note(&self.common, request, &waiting, took_us / 1_000, &outcome);
+                slow_requests::note(&self.shared, request, &waiting, took_us / 1_000, &outcome);
             }
         }
         // The client accounts for what it receives, and needs that part of the budget back.
@@ -548,7 +548,7 @@ impl Engine {
             self.decisions.on_decided(command, *result);
         }
         self.measures.noticed(notice);
-        notices::log(notice, self.node.ring(), &self.common.ring());
+        notices::log(notice, self.node.ring(), &self.shared.ring());
     }
 }
 

@@ -28,7 +28,7 @@ const OVERHEAD: usize = 64;
 /// All that one job may publish fits. Further messages are dropped, as on a full link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-pub struct Published {
+pub struct DeliveryQueue {
     clients: Arc<Clients>,
     steps: Cell<usize>,
     /// What was delivered to subscribers that were behind, since the last wait for them.
@@ -52,7 +52,7 @@ struct Waiting {
     since: u64,
 }
 
-impl Published {
+impl DeliveryQueue {
     pub fn new(clients: Arc<Clients>) -> Self {
         Self {
             clients,
@@ -107,7 +107,7 @@ impl Published {
     }
 
     /// Delivers what waits, for ever.
-    pub async fn go_on(self: Rc<Self>) {
+    pub async fn deliver_queued(self: Rc<Self>) {
         loop {
             self.wake.notified().await;
             while self.waiting_bytes.get() > 0 {
@@ -189,9 +189,9 @@ mod tests {
                 let clients = Arc::clone(&clients);
                 spawn_local(async move { clients.behind[0].turn(usize::MAX).await });
             }
-            let published = Rc::new(Published::new(clients));
+            let published = Rc::new(DeliveryQueue::new(clients));
             published.lead_bytes.set(LEAD_BYTES_MAX);
-            spawn_local(Rc::clone(&published).go_on());
+            spawn_local(Rc::clone(&published).deliver_queued());
             let message = Bytes::from(vec![0; 1 << 20]);
             for _ in 0..100 {
                 published.put(&"channel".into(), &message);

@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use torc_core::model::outcome::Outcome;
 
-use crate::shell::clients::{Clients, OWN_BYTES, Share, read_bytes};
-use crate::shell::system::queues::{Handover, Turn};
+use crate::shell::clients::{Clients, MemoryShare, OWN_BYTES, read_bytes};
+use crate::shell::system::queues::{BatchQueue, TurnBatch};
 
 /// An outcome for a slot.
 #[derive(Debug)]
-pub struct Told {
+pub struct SlotOutcome {
     pub slot: u32,
     pub outcome: Outcome,
     /// A long outcome counts as client memory on its way. Otherwise the core would go on reading for a busy shard.
-    pub share: Option<Share>,
+    pub share: Option<MemoryShare>,
 }
 
 /// Outcomes on their way from the node's thread to a shard.
 #[derive(Debug)]
 pub struct Returns {
     clients: Arc<Clients>,
-    turn: Turn<Told>,
+    turn: TurnBatch<SlotOutcome>,
     /// The engine's number for each slot whose command blocks.
     blocked: RefCell<BTreeMap<u32, u32>>,
 }
@@ -31,7 +31,7 @@ impl Returns {
     pub fn new(clients: Arc<Clients>) -> Self {
         Self {
             clients,
-            turn: Turn::default(),
+            turn: TurnBatch::default(),
             blocked: RefCell::default(),
         }
     }
@@ -45,15 +45,15 @@ impl Returns {
     pub fn put(&self, slot: u32, outcome: Outcome) {
         self.blocked.borrow_mut().remove(&slot);
         let bytes = read_bytes(&outcome);
-        let share = (bytes > OWN_BYTES).then(|| Share::new(Arc::clone(&self.clients)));
+        let share = (bytes > OWN_BYTES).then(|| MemoryShare::new(Arc::clone(&self.clients)));
         if let Some(share) = &share {
             share.holds_more(bytes);
         }
-        self.turn.push(Told { slot, outcome, share });
+        self.turn.push(SlotOutcome { slot, outcome, share });
     }
 
     /// Hands over the outcomes of each turn, for ever.
-    pub async fn hand_over(&self, to: &Handover<Told>) {
+    pub async fn hand_over(&self, to: &BatchQueue<SlotOutcome>) {
         self.turn.hand_over(to).await;
     }
 

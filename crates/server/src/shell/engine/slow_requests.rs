@@ -12,14 +12,14 @@ use torc_frontends::resp::Scope;
 use torc_txn::Language;
 
 use crate::shell::engine::waiters::Waiting;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 
 /// A request took longer than `slow_ms`.
-pub fn note(common: &Common, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
+pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
     let (subject, client) = (&waiting.subject, waiting.waiter.client());
     let verdict = Verdict::of(outcome, subject.language.unwrap_or(torc_redis::Redis::ID));
     let (operation, outcome) = (waiting.operation.name(), verdict.name());
-    let bucket = subject.bucket.and_then(|bucket| name_of(common, bucket));
+    let bucket = subject.bucket.and_then(|bucket| name_of(shared, bucket));
     // A key that was refused for its length can be as long as a value.
     let key = subject
         .key
@@ -37,8 +37,8 @@ pub fn note(common: &Common, request: RequestId, waiting: &Waiting, took_ms: u64
         outcome,
         "slow request"
     );
-    common.slow.add(SlowRequest {
-        at: rfc3339(common.clock.now().wall),
+    shared.slow.add(SlowRequest {
+        at: rfc3339(shared.clock.now().wall),
         took_ms,
         operation: operation.into(),
         outcome: Some(outcome.into()),
@@ -53,11 +53,11 @@ pub fn note(common: &Common, request: RequestId, waiting: &Waiting, took_ms: u64
 }
 
 /// A command was slow in total, though none of its parts may have been.
-pub fn note_in_parts(common: &Common, scope: &Scope, client: SocketAddr, took_ms: u64) {
-    let (operation, bucket) = (scope.command, name_of(common, scope.bucket));
+pub fn note_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, took_ms: u64) {
+    let (operation, bucket) = (scope.command, name_of(shared, scope.bucket));
     tracing::warn!(%client, operation, bucket = bucket.as_deref(), took_ms, "slow request, in parts");
-    common.slow.add(SlowRequest {
-        at: rfc3339(common.clock.now().wall),
+    shared.slow.add(SlowRequest {
+        at: rfc3339(shared.clock.now().wall),
         took_ms,
         operation: operation.into(),
         outcome: None,
@@ -67,6 +67,6 @@ pub fn note_in_parts(common: &Common, scope: &Scope, client: SocketAddr, took_ms
     });
 }
 
-fn name_of(common: &Common, bucket: BucketId) -> Option<String> {
-    Some(common.ring().catalog().bucket(bucket)?.name.to_string())
+fn name_of(shared: &SharedState, bucket: BucketId) -> Option<String> {
+    Some(shared.ring().catalog().bucket(bucket)?.name.to_string())
 }

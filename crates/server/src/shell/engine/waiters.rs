@@ -23,7 +23,11 @@ pub enum Waiter {
     /// To a client's connection on this thread, which may have ended.
     Client(Rc<Client>, Ticket),
     /// To whoever waits in a slot of another shard, for the client at this address.
-    Shard(Rc<Returns>, u32, SocketAddr),
+    Shard {
+        returns: Rc<Returns>,
+        slot: u32,
+        client: SocketAddr,
+    },
     /// To a task of a backup, on its own thread.
     Task(oneshot::Sender<Outcome>),
 }
@@ -33,7 +37,7 @@ impl Waiter {
     pub fn answer(self, outcome: Outcome) {
         match self {
             Self::Client(client, ticket) => client.put(ticket, outcome),
-            Self::Shard(returns, slot, _) => returns.put(slot, outcome),
+            Self::Shard { returns, slot, .. } => returns.put(slot, outcome),
             Self::Task(sender) => drop(sender.send(outcome)),
         }
     }
@@ -42,7 +46,7 @@ impl Waiter {
     pub fn blocks_as(&self, number: u32) {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
-            Self::Shard(returns, slot, _) => returns.blocks_as(*slot, number),
+            Self::Shard { returns, slot, .. } => returns.blocks_as(*slot, number),
             Self::Task(_) => {}
         }
     }
@@ -55,7 +59,7 @@ impl Waiter {
     pub fn client(&self) -> SocketAddr {
         match self {
             Self::Client(client, _) => client.address(),
-            Self::Shard(_, _, address) => *address,
+            Self::Shard { client, .. } => *client,
             Self::Task(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         }
     }
@@ -122,12 +126,12 @@ impl Subject {
 /// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch
 /// the next slot.
 #[derive(Debug)]
-pub struct Slots<T> {
+pub struct Slab<T> {
     slots: Vec<Option<T>>,
     free: VecDeque<u32>,
 }
 
-impl<T> Default for Slots<T> {
+impl<T> Default for Slab<T> {
     fn default() -> Self {
         Self {
             slots: Vec::new(),
@@ -136,7 +140,7 @@ impl<T> Default for Slots<T> {
     }
 }
 
-impl<T> Slots<T> {
+impl<T> Slab<T> {
     pub fn next_number(&self) -> u32 {
         self.free.front().copied().unwrap_or(self.slots.len() as u32)
     }

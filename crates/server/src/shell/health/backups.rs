@@ -11,55 +11,55 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, JobKind};
 use torc_frontends::findings::table;
 use torc_frontends::http::rfc3339;
-use torc_host::archive::{self, REQUEST_PATIENCE};
+use torc_host::archive::{self, REQUEST_TIME_MAX};
 use torc_host::checkup::backup_unusable;
 use torc_host::config::BackupConfig;
 
 use super::{Report, now, on_thread, uptime_ms};
 use crate::shell::state::Shell;
-use crate::shell::state::health::Target;
+use crate::shell::state::health::BackupTargetHealth;
 
 /// How often the key, the credentials and a folder are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// Requests to S3 cost money. So it is asked for a minute after each backup, and then only at every so many looks.
-const LOOKS_AFTER_A_BACKUP: u64 = 6;
-const LOOKS_BETWEEN_REQUESTS: u64 = 60;
+const CHECKS_AFTER_A_BACKUP: u64 = 6;
+const CHECKS_BETWEEN_REQUESTS: u64 = 60;
 
 /// Runs as long as the node, if it has a target.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
-    let config = &shell.common.config.backup;
-    let (mut last_backup, mut looks) = (None, 0);
+    let config = &shell.shared.config.backup;
+    let (mut last_backup, mut checks) = (None, 0);
     while !config.to.is_empty() {
-        let cluster = Arc::clone(shell.common.ring().cluster());
+        let cluster = Arc::clone(shell.shared.ring().cluster());
         let ended = cluster.backups().last(JobKind::Backup).map(|(job, _)| job.number);
-        looks = if std::mem::replace(&mut last_backup, ended) == ended {
-            looks + 1
+        checks = if std::mem::replace(&mut last_backup, ended) == ended {
+            checks + 1
         } else {
             0
         };
         let (own, before) = (config.clone(), shell.health.borrow().target.clone());
-        let is_due = looks < LOOKS_AFTER_A_BACKUP || looks % LOOKS_BETWEEN_REQUESTS == 0;
+        let is_due = checks < CHECKS_AFTER_A_BACKUP || checks % CHECKS_BETWEEN_REQUESTS == 0;
         let reads = ended.is_some() && (is_due || config.s3().is_none() || before.why_unreadable.is_some());
-        let mut looked = std::pin::pin!(on_thread(move || before.look(&own, reads.then_some(&cluster))));
-        let found = match timeout(6 * REQUEST_PATIENCE, &mut looked).await {
+        let mut checking = std::pin::pin!(on_thread(move || before.check(&own, reads.then_some(&cluster))));
+        let found = match timeout(6 * REQUEST_TIME_MAX, &mut checking).await {
             Ok(found) => found,
             Err(_) => {
                 shell.health.borrow_mut().target.why_unusable = Some(format!("{} gives no answer", config.to));
                 // No second thread gets stuck on a folder that hangs.
-                looked.await
+                checking.await
             }
         };
-        shell.health.borrow_mut().target = found.unwrap_or_else(|| Target {
+        shell.health.borrow_mut().target = found.unwrap_or_else(|| BackupTargetHealth {
             why_unusable: Some("the node has no thread to look at the target".into()),
-            ..Target::default()
+            ..BackupTargetHealth::default()
         });
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_EVERY).await;
     }
 }
 
-impl Target {
+impl BackupTargetHealth {
     /// Looks at this machine's files, and with a cluster also at what the target has of that. It may block.
-    fn look(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
+    fn check(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
         self.why_unusable = archive::why_unusable(config);
         if let Some(cluster) = cluster.filter(|_| self.why_unusable.is_none()) {
             let read = archive::block_on(self.read(config, cluster));
@@ -95,7 +95,7 @@ impl Target {
 }
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
-    let (ring, health) = (shell.common.ring(), shell.health.borrow());
+    let (ring, health) = (shell.shared.ring(), shell.health.borrow());
     let backups = ring.cluster().backups();
     let target = &health.target;
     report.extend(
@@ -128,7 +128,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     {
         report.add(table::BACKUP_FAILED.found(format!("the last verification of a backup has failed: {why}")));
     }
-    let config = &shell.common.config.backup;
+    let config = &shell.shared.config.backup;
     let why_not = health.why_no_backup.as_ref();
     if why_not.is_some() || backups.is_overdue(config.every_ms(), now(shell).wall.0, uptime_ms(shell)) {
         let last = match &backups.last_good {

@@ -14,7 +14,7 @@ use torc_host::{archive, checkup};
 
 use super::on_thread;
 use crate::shell::state::Shell;
-use crate::shell::state::health::{Checked, Running};
+use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
 /// Less than a relayed request may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -48,8 +48,8 @@ const SHARED: [&str; 22] = [
 ];
 
 pub async fn answer(shell: &Shell) -> CheckupView {
-    let config = &shell.common.config;
-    let is_current = |running: &Running| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
+    let config = &shell.shared.config;
+    let is_current = |running: &RunningCheckup| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
     let current = shell.health.borrow_mut().checkup.take().filter(is_current);
     let mut running = current.unwrap_or_else(|| begin(config.clone()));
     shell.health.borrow_mut().checkup = Some(running.clone());
@@ -62,13 +62,13 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     }
     CheckupView {
         name: config.name.clone(),
-        now_ms: shell.common.clock.now().wall.0,
+        now_ms: shell.shared.clock.now().wall.0,
         settings,
         findings: checked.map(|checked| checked.findings),
     }
 }
 
-fn begin(config: Config) -> Running {
+fn begin(config: Config) -> RunningCheckup {
     let (done, running) = watch::channel(None);
     tokio::task::spawn_local(async move {
         let work = move || {
@@ -86,18 +86,18 @@ fn begin(config: Config) -> Running {
         };
         let (findings, key_id) = on_thread(work).await.unwrap_or_else(no_thread);
         let at = Instant::now();
-        done.send_replace(Some(Checked { at, findings, key_id }));
+        done.send_replace(Some(CheckupResult { at, findings, key_id }));
     });
     running
 }
 
 fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     let all = serde_json::to_value(config).unwrap_or_default();
     let value = |name: &str| name.split('.').fold(&all, |table, field| &table[field]).to_string();
     let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));
     // The cluster's drawn secret salts the fingerprints, so they can't be used to guess a password.
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let salt = ring.cluster().access().and_then(|access| access.secret());
     let fingerprint = |secret: &[u8]| {
         let hash = secrets::hash(&[salt.map_or(&[][..], |salt| salt.expose()), secret].concat());

@@ -8,6 +8,7 @@ use torc_frontends::http::api::{Blocked, BucketGroupView, GroupState};
 use super::{Report, splits};
 use crate::shell::autoscaler;
 use crate::shell::engine::notices::name;
+use crate::shell::links::LinkReport;
 use crate::shell::state::Shell;
 
 const CLOCK_SKEW_MS_MAX: u64 = 2_000;
@@ -57,9 +58,9 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
 }
 
 fn check_peers(shell: &Shell, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.common.ring());
+    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
     let node = engine.node();
-    for (id, is_up, ..) in engine.links.stats() {
+    for LinkReport { peer: id, is_up, .. } in engine.links.stats() {
         let peer = name(&ring, id);
         let unreachable = |cause| table::PEER_UNREACHABLE.found(cause).about("peer", &peer);
         if !is_up {
@@ -112,7 +113,7 @@ fn check_group(group: &BucketGroupView, report: &mut Report) {
 }
 
 fn check_size(shell: &Shell, report: &mut Report) {
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let is_alone = ring.members().len() == 1;
     if let Some(warning) = shell.join_warning.as_ref().filter(|_| is_alone) {
         report.add(table::JOIN_IGNORED.found(warning));

@@ -33,9 +33,9 @@ pub(super) async fn watch(shell: Rc<Shell>) {
 }
 
 fn read(shell: &Shell) -> Reading {
-    let (engine, common) = (shell.engine.borrow(), &shell.common);
+    let (engine, shared) = (shell.engine.borrow(), &shell.shared);
     let (node, store) = (engine.node(), engine.store().stats());
-    let (stats, verdicts) = (node.stats(), engine.measures.total(common.requests()).verdicts);
+    let (stats, verdicts) = (node.stats(), engine.measures.total(shared.requests()).verdicts);
     let fast_buckets = LATENCY_BOUNDS_US.partition_point(|bound| *bound <= SLOW_US);
     let timed_from = |bucket: usize| {
         TIMED
@@ -43,7 +43,7 @@ fn read(shell: &Shell) -> Reading {
             .flat_map(|it| &engine.measures.latency(*it).counts[bucket..])
             .sum()
     };
-    let over_budget = common.clients.memory_budget.refused() + stats.over_budget;
+    let over_budget = shared.clients.memory_budget.refused() + stats.over_budget;
     let diverged = engine.measures.notices().find(|(name, _)| *name == DIVERGED);
     Reading {
         requests: verdicts.iter().sum(),
@@ -51,15 +51,15 @@ fn read(shell: &Shell) -> Reading {
         timed: timed_from(0),
         slow: timed_from(fast_buckets),
         shed: node.admission().stats.shed.iter().sum::<u64>() + over_budget,
-        connections_refused: common.clients.counts().1,
-        access_refused: common.security.audit.refusals().map(|(_, count)| count).sum(),
+        connections_refused: shared.clients.refused(),
+        access_refused: shared.security.audit.refusals().map(|(_, count)| count).sum(),
         disk_errors: store.read_errors + store.damaged_segments,
         damaged: stats.damaged_records + stats.discarded_files,
         diverged: diverged.map_or(0, |(_, count)| count),
         context_entries_pruned: stats.context_entries_pruned,
         changes_dropped: stats.dropped_changes,
         log_lines_dropped: crate::logging::dropped_lines(),
-        handshakes_refused: common.security.refusals_in_a_row(),
+        handshakes_refused: shared.security.refusals_in_a_row(),
         doubts_itself: node.patience() > 1.0,
     }
 }

@@ -60,7 +60,7 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
 }
 
 fn check_contexts(shell: &Shell, rights: &Rights, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.common.ring());
+    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
     let Some(long) = engine.node().long_context() else {
         return;
     };
@@ -105,7 +105,7 @@ fn check_work(shell: &Shell, report: &mut Report) {
     }
     for (peer, _, since) in node.tombstone_gc().blocks {
         if let days @ 1.. = since.ms_until(now.time) / DAY_MS {
-            let peer = name(&shell.common.ring(), peer);
+            let peer = name(&shell.shared.ring(), peer);
             let cause = format!("node '{peer}' has blocked tombstone GC for {} hours or more", days * 24);
             report.add(table::GC_BLOCKED.found(cause).about("peer", peer));
         }

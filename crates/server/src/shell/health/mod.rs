@@ -81,7 +81,7 @@ fn check_ports(shell: &Shell, report: &mut Report) {
     for why in &shell.health.borrow().closed_ports {
         report.add(table::PORT_CLOSED.found(why));
     }
-    let (name, ring) = (&shell.common.config.memcached.bucket, shell.common.ring());
+    let (name, ring) = (&shell.shared.config.memcached.bucket, shell.shared.ring());
     let is_consistent = |bucket: &Bucket| *bucket.name == **name && bucket.mode == Mode::Consistent;
     if !name.is_empty() && !ring.catalog().iter().any(|bucket| is_consistent(bucket)) {
         let cause = format!("memcached is not served: `memcached.bucket` is '{name}', which is no consistent bucket");
@@ -91,7 +91,7 @@ fn check_ports(shell: &Shell, report: &mut Report) {
 }
 
 fn check_security(shell: &Shell, report: &mut Report) {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     report.extend(security.findings(now_seconds()));
     report.extend(exceptions(config));
     if let tokens @ 2.. = security.peer_trust().fingerprints.len() {
@@ -116,15 +116,15 @@ fn age_ms(shell: &Shell) -> u64 {
 
 /// The clocks by which findings are judged.
 fn now(shell: &Shell) -> Now {
-    let (now, age_ms) = (shell.common.clock.now(), age_ms(shell));
+    let (now, age_ms) = (shell.shared.clock.now(), age_ms(shell));
     Now {
         time: now.time.plus_ms(age_ms),
-        wall: Wall(shell.common.agreed_wall(now).0 + age_ms),
+        wall: Wall(shell.shared.agreed_wall(now).0 + age_ms),
     }
 }
 
 fn uptime_ms(shell: &Shell) -> u64 {
-    shell.common.started.elapsed().as_millis() as u64 + age_ms(shell)
+    shell.shared.started.elapsed().as_millis() as u64 + age_ms(shell)
 }
 
 /// For `/metrics`: a series for each finding and subject, and one of 0 for each kind that has none.

@@ -9,7 +9,7 @@ use crate::shell::system::systemd;
 
 /// Whether this node is ready; if not, what it waits for.
 pub fn readiness(shell: &Shell) -> Result<(), String> {
-    if shell.common.is_draining() {
+    if shell.shared.is_draining() {
         return Err("the node is stopping".into());
     }
     if securing::is_due_alone(shell) {
@@ -22,19 +22,19 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
     shell.engine.borrow().node().readiness().map_err(with_reason)?;
     // The Redis port would learn of it a moment later. A client that has waited for readiness must find a primary
     // there.
-    if shell.common.discovery().waits_for().is_some() {
-        shell.engine.borrow_mut().look_at_clients();
+    if shell.shared.discovery().waits_for().is_some() {
+        shell.engine.borrow_mut().refresh_topology();
     }
     Ok(())
 }
 
 /// How often a node that has never been ready checks whether it is.
-const READY_LOOK_EVERY: Duration = Duration::from_millis(100);
+const READY_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Logs once that the node is ready, which is later than when it begins to serve.
 pub async fn log_when_ready(shell: Rc<Shell>) {
     while readiness(&shell).is_err() {
-        tokio::time::sleep(READY_LOOK_EVERY).await;
+        tokio::time::sleep(READY_CHECK_EVERY).await;
     }
     tracing::info!("the node is ready");
 }

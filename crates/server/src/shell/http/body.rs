@@ -12,7 +12,7 @@ use hyper::body::{Body, Incoming};
 use torc_frontends::http::HttpReply;
 use torc_host::http_response::respond;
 
-use crate::shell::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, Unverified};
+use crate::shell::clients::{Client, Ending, MEMORY_RETRIES_MAX, MEMORY_RETRY_AFTER, Unverified};
 
 /// The most time that a client may go on sending a body that is refused.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
@@ -107,11 +107,11 @@ pub(super) async fn read(
 
 /// True if the budget allows this many bytes. Waits a moment for others to free some.
 pub(super) async fn fits_budget(client: &Client, bytes: usize, unverified: Option<&Unverified<'_>>) -> bool {
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..MEMORY_RETRIES_MAX {
         if bytes <= client.may_hold() && unverified.is_none_or(|body| body.grow_to(bytes)) {
             return true;
         }
-        tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+        tokio::time::sleep(MEMORY_RETRY_AFTER).await;
     }
     false
 }

@@ -18,7 +18,7 @@ use crate::shell::http::over_budget;
 use crate::shell::shards::Shard;
 
 /// Operators list buckets when something is down, so the pool may not keep them waiting.
-const POOL_WAIT_MS: u32 = 2_000;
+const TABLES_WAIT_MS: u32 = 2_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -50,7 +50,7 @@ pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpRe
     if all.tables.is_none() || reply.body.len() <= client.may_hold() {
         return reply;
     }
-    shard.common.clients.memory_budget.refuse();
+    shard.shared.clients.memory_budget.refuse();
     over_budget(false)
 }
 
@@ -89,7 +89,7 @@ async fn tables(
     pool: &BucketView,
     visible: Option<&[TableNames]>,
 ) -> Result<Vec<BucketView>, String> {
-    let response = match outcome(shard, client, &inventory(visible), Some(POOL_WAIT_MS)).await {
+    let response = match outcome(shard, client, &inventory(visible), Some(TABLES_WAIT_MS)).await {
         Ok(Outcome::Replies(replies, _)) => Response::of(&replies),
         Ok(Outcome::Failed(failure)) => failed(&failure, false).into(),
         Ok(_) => unreachable!("a call ends with replies or a failure"),

@@ -9,7 +9,7 @@ use torc_host::config::Allow;
 
 use crate::shell::clients::Client;
 use crate::shell::security::audit::Refusal;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 
 /// A request that may go on.
 pub struct Passed {
@@ -33,23 +33,23 @@ pub fn action(head: &Parts) -> String {
 
 /// # Errors
 /// 401 or 403. The refusal is in the audit log.
-pub fn check(common: &Common, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {
-    let (security, stranger) = (&common.security, Identity::keyless(Rights::Stranger));
+pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {
+    let (security, unauthenticated) = (&shared.security, Identity::keyless(Rights::Stranger));
     let refused = |refusal, who: &Identity, problem: Problem| {
         (security.audit).refused(refusal, who, client.address(), &action(head), &problem.message);
         problem
     };
     let is_public = target == "/metrics"
         && matches!(head.method, Method::GET | Method::HEAD)
-        && common.config.allows(Allow::PublicMetrics);
+        && shared.config.allows(Allow::PublicMetrics);
     let lacks_tls = security.lacks_tls(client);
     // A key that has crossed the network in the clear is not even looked at.
     let who = match lacks_tls {
-        true => stranger.clone(),
-        false => identify(common, client, head)?,
+        true => unauthenticated.clone(),
+        false => identify(shared, client, head)?,
     };
-    let is_stranger = who.rights == Rights::Stranger;
-    if is_stranger && is_public {
+    let is_unauthenticated = who.rights == Rights::Stranger;
+    if is_unauthenticated && is_public {
         return Ok(Passed {
             who: Identity::keyless(Rights::Granted([Grant::Monitor].into())),
             is_audited: false,
@@ -60,13 +60,17 @@ pub fn check(common: &Common, client: &Client, head: &Parts, target: &str) -> Re
         _ if lacks_tls => {
             let text = "this node takes only TLS from other machines: use https:// on the same port, with the \
                 certificate that `torc tls ca` prints. If you have sent a key, replace it";
-            refused(Refusal::PlainText, &stranger, Problem::new(Code::TlsRequired, text))
+            refused(
+                Refusal::PlainText,
+                &unauthenticated,
+                Problem::new(Code::TlsRequired, text),
+            )
         }
         Code::Unauthenticated => refused(Refusal::NoKey, &who, problem),
         _ => refused(Refusal::Forbidden, &who, problem),
     })?;
-    if !is_stranger {
-        client.caller.cease_to_be_stranger();
+    if !is_unauthenticated {
+        client.caller.stop_authentication_timer();
     }
     if admitted != Admitted::Probe && !is_public {
         security.note_served(client, &who);
@@ -74,12 +78,12 @@ pub fn check(common: &Common, client: &Client, head: &Parts, target: &str) -> Re
     Ok(Passed {
         who,
         is_audited: admitted == Admitted::Audited,
-        is_last: is_stranger,
+        is_last: is_unauthenticated,
     })
 }
 
-fn identify(common: &Common, client: &Client, head: &Parts) -> Result<Identity, Problem> {
-    let (security, keyless) = (&common.security, client.caller.identity());
+fn identify(shared: &SharedState, client: &Client, head: &Parts) -> Result<Identity, Problem> {
+    let (security, keyless) = (&shared.security, client.caller.identity());
     if matches!(keyless.credential, Credential::Account(_)) {
         return Ok(Identity::clone(&keyless));
     }

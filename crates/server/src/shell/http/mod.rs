@@ -34,11 +34,11 @@ use torc_host::http_response::respond;
 use torc_redis::Redis;
 use torc_txn::Language;
 
-use crate::shell::clients::{Client, Ending, State, Watched};
+use crate::shell::clients::{Client, Ending, State, TrackedStream};
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::net::ports::Protocol;
 use crate::shell::net::stream::Stream;
-use crate::shell::security::audit::{Begun, Refusal};
+use crate::shell::security::audit::{AuditedAction, Refusal};
 use crate::shell::shards::Shard;
 use crate::shell::system::random;
 use body::{Unread, Why, read, refuse};
@@ -61,7 +61,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, proto
         .half_close(true)
         .max_headers(64)
         .max_buf_size(READ_BYTES_MAX)
-        .serve_connection(TokioIo::new(Watched::new(stream, Rc::clone(client))), service);
+        .serve_connection(TokioIo::new(TrackedStream::new(stream, Rc::clone(client))), service);
     let mut connection = std::pin::pin!(connection);
     let ended = std::future::poll_fn(|context| {
         client.turn(context, |context| {
@@ -72,7 +72,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, proto
             let must_end = match client.ending() {
                 Ending::Never => false,
                 // A node that stops does not wait for the rest of a request.
-                Ending::Answered => client.state() == State::Sending && shard.common.is_draining(),
+                Ending::Answered => client.state() == State::Sending && shard.shared.is_draining(),
                 // It has been told by now.
                 Ending::Late => true,
             };
@@ -135,7 +135,7 @@ async fn answer(
     if let Some(wanted) = response.extensions_mut().remove::<Watch>() {
         match Box::pin(watch::open(shard, client, wanted)).await {
             Ok(events) => {
-                shard.common.requests().add(Operation::Call, Verdict::Done, 1);
+                shard.shared.requests().add(Operation::Call, Verdict::Done, 1);
                 return response.map(|_| Either::Right(StreamBody::new(events)));
             }
             Err(problem) => response = respond(counted_refusal(shard, &head, problem.reply())),
@@ -151,20 +151,20 @@ async fn answer(
 }
 
 async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
-    let local_names = shard.common.local_names.as_deref();
+    let local_names = shard.shared.local_names.as_deref();
     match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
         Some(problem) => refuse(head, problem.reply().for_method(&head.method), body, false),
-        None if shard.common.config.console
+        None if shard.shared.config.console
             && let Some(file) = pages::answer(&head.method, head.uri.path(), Host::Node) =>
         {
             // The files hold no data and need no key. A stranger's connection ends after one, as after a probe.
-            if shard.common.security.is_secured() || !body.is_end_stream() {
+            if shard.shared.security.is_secured() || !body.is_end_stream() {
                 return refuse(head, file, body, false);
             }
             respond(file)
         }
-        None if shard.common.security.is_secured() => answer_guarded(shard, client, head, body).await,
-        None => answer_own(shard, client, head, body, &shard.common.security.keyless, None).await,
+        None if shard.shared.security.is_secured() => answer_guarded(shard, client, head, body).await,
+        None => answer_own(shard, client, head, body, &shard.shared.security.keyless, None).await,
     }
 }
 
@@ -174,7 +174,7 @@ fn target_of(head: &Parts) -> &str {
 
 /// At a secured node, a body is read only once key and grant are checked.
 async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
-    let passed = match guard::check(&shard.common, client, head, target_of(head)) {
+    let passed = match guard::check(&shard.shared, client, head, target_of(head)) {
         Ok(passed) => passed,
         Err(problem) => {
             let reply = counted_refusal(shard, head, problem.reply());
@@ -186,7 +186,8 @@ async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: 
         let (reply, _) = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
         return refuse(head, reply, body, false);
     }
-    let mut audited = (passed.is_audited).then(|| Begun::new(&passed.who, client.address(), guard::action(head)));
+    let mut audited =
+        (passed.is_audited).then(|| AuditedAction::new(&passed.who, client.address(), guard::action(head)));
     let response = answer_own(shard, client, head, body, &passed.who, audited.as_mut()).await;
     if let Some(audited) = &mut audited {
         audited.status = Some(response.status().as_u16());
@@ -200,7 +201,7 @@ async fn answer_own(
     head: &Parts,
     body: Incoming,
     who: &Identity,
-    audited: Option<&mut Begun<'_>>,
+    audited: Option<&mut AuditedAction<'_>>,
 ) -> Response<Full<Bytes>> {
     let target = target_of(head);
     let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
@@ -220,7 +221,7 @@ async fn answer_own(
     let reply = match why {
         Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
         Why::NoMemory => {
-            shard.common.clients.memory_budget.refuse();
+            shard.shared.clients.memory_budget.refuse();
             busy(
                 "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a \
                  moment",
@@ -239,7 +240,7 @@ async fn answer_own(
 /// Counts the answer to a request that has not become a command, if it is about data.
 fn counted_refusal(shard: &Shard, head: &Parts, reply: HttpReply) -> HttpReply {
     if frontend::is_about_data(&head.method, head.uri.path()) {
-        (shard.common.requests()).add(Operation::Other, Verdict::of_http(&reply), 1);
+        (shard.shared.requests()).add(Operation::Other, Verdict::of_http(&reply), 1);
     }
     reply
 }
@@ -251,11 +252,11 @@ async fn reply(
     head: &Parts,
     body: Bytes,
     who: &Identity,
-    audited: Option<&mut Begun<'_>>,
+    audited: Option<&mut AuditedAction<'_>>,
 ) -> (HttpReply, Option<Watch>) {
-    let now = shard.common.agreed_wall(shard.begin_turn());
-    let (ring, security) = (shard.ring(), &shard.common.security);
-    let (catalog, seals) = (ring.catalog(), &shard.common.seals);
+    let now = shard.shared.agreed_wall(shard.begin_turn());
+    let (ring, security) = (shard.ring(), &shard.shared.security);
+    let (catalog, seals) = (ring.catalog(), &shard.shared.seals);
     // A body can take a minute to arrive, and the key may have been revoked meanwhile.
     let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
     let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
@@ -316,10 +317,10 @@ async fn reply(
             };
             let mut reply = rendering.reply(outcome, &*shard.ring());
             if reply.body.len() > client.may_hold() {
-                shard.common.clients.memory_budget.refuse();
+                shard.shared.clients.memory_budget.refuse();
                 reply = over_budget(may_change);
             }
-            (shard.common.requests()).add(operation, Verdict::of_http(&reply).max(of_parts), 1);
+            (shard.shared.requests()).add(operation, Verdict::of_http(&reply).max(of_parts), 1);
             reply
         }
     };

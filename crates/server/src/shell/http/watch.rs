@@ -14,13 +14,13 @@ use torc_frontends::http::Problem;
 use torc_frontends::http::watch::{self, Selection, Start, Watch, events};
 use torc_txn::feed::{Call, Checkpoint, Opening, Refusal, Watcher};
 
-use crate::shell::clients::{Client, Ending, LOOK_AGAIN_AFTER, State};
+use crate::shell::clients::{Client, Ending, MEMORY_RETRY_AFTER, State};
 use crate::shell::shards::Shard;
 use crate::shell::shards::watch_hub::{self, Calls, Member};
 
 pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
-struct Follower {
+struct WatchStream {
     calls: Calls,
     member: Rc<Member>,
     /// Its own reader, while it is behind.
@@ -33,7 +33,7 @@ struct Follower {
 /// # Errors
 /// The answer to the request.
 pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Result<Events, Problem> {
-    let (bucket, common) = (watch.bucket, &shard.common);
+    let (bucket, shared) = (watch.bucket, &shard.shared);
     let calls = Calls {
         shard: Rc::clone(shard),
         client: Rc::clone(client),
@@ -42,22 +42,22 @@ pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Resul
     };
     let opening = shard.hubs.openings.share(bucket, calls.open()).await?;
     let from = beginning(&calls, opening, watch.start).await?;
-    common.clients.watchers.fetch_add(1, Ordering::Relaxed);
-    let mut follower = Follower {
+    shared.clients.watchers.fetch_add(1, Ordering::Relaxed);
+    let mut watcher = WatchStream {
         member: Rc::new(shard.hubs.member(watch.filter, from)),
         calls,
         reader: None,
         is_over: false,
     };
-    follower.member.push(events::start(bucket, from));
-    if !watch_hub::join(&follower.calls, &follower.member, from == opening.revision) {
-        follower.catch_up().await.map_err(|problem| match watch.start {
+    watcher.member.push(events::start(bucket, from));
+    if !watch_hub::join(&watcher.calls, &watcher.member, from == opening.revision) {
+        watcher.catch_up().await.map_err(|problem| match watch.start {
             Start::Revision(revision) if from < revision => watch::gone_below(revision, problem),
             _ => problem,
         })?;
     }
     client.is_watching.set(true);
-    let texts = stream::unfold(follower, async |mut follower| Some((follower.next().await?, follower)));
+    let texts = stream::unfold(watcher, async |mut watcher| Some((watcher.next().await?, watcher)));
     let (mut frames, client) = (texts.map(|text| Ok(Frame::data(text))).boxed_local(), Rc::clone(client));
     let until_ended = stream::poll_fn(move |context| match frames.poll_next_unpin(context) {
         Poll::Pending if client.ending() != Ending::Never => Poll::Ready(None),
@@ -85,7 +85,7 @@ async fn beginning(calls: &Calls, opening: Opening, start: Start) -> Result<u64,
     }
 }
 
-impl Follower {
+impl WatchStream {
     /// The next part of the text. hyper asks for it once the client has read what came before.
     async fn next(&mut self) -> Option<Bytes> {
         let client = Rc::clone(&self.calls.client);
@@ -115,11 +115,11 @@ impl Follower {
         let reader = self.reader.get_or_insert_with(|| Watcher::after(member.revision()));
         let readers = shard.hubs.readers(calls.bucket);
         let _turn = readers.acquire().await;
-        while shard.common.clients.memory_budget.is_short() {
-            tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+        while shard.shared.clients.memory_budget.is_short() {
+            tokio::time::sleep(MEMORY_RETRY_AFTER).await;
         }
         let commits = calls
-            .patiently(reader.job(), 0, |replies| reader.on_replies(replies))
+            .with_retries(reader.job(), 0, |replies| reader.on_replies(replies))
             .await?;
         let text = Selection::of(calls.bucket, &commits, &member.filter);
         member.push(if text.is_empty() {
@@ -135,10 +135,10 @@ impl Follower {
     }
 }
 
-impl Drop for Follower {
+impl Drop for WatchStream {
     fn drop(&mut self) {
         let shard = &self.calls.shard;
-        shard.common.clients.watchers.fetch_sub(1, Ordering::Relaxed);
+        shard.shared.clients.watchers.fetch_sub(1, Ordering::Relaxed);
         watch_hub::leave(shard, self.calls.bucket, &self.member);
     }
 }

@@ -31,14 +31,15 @@ use crate::shell::listeners::shard_threads::Shards;
 use crate::shell::net::ports::Ports;
 use crate::shell::peers::{self, Membership};
 use crate::shell::security::Security;
-use crate::shell::shared::{Common, StartFacts};
+use crate::shell::shared::{SharedState, StartFacts};
 use crate::shell::state::Shell;
 use crate::shell::state::relays::Relays;
 use crate::shell::system::clock::Clock;
 #[cfg(target_os = "linux")]
 use crate::shell::system::huge_pages;
 use crate::shell::system::random::seed;
-use crate::shell::system::{allocator, signals, systemd};
+use crate::shell::system::signals::{DRAIN_TIME_MAX, Stop, StopRequest};
+use crate::shell::system::{allocator, systemd};
 use crate::shell::{admin, autoscaler, backups, clients, listeners, metrics};
 
 /// Runs a node until it is told to stop: by SIGTERM or SIGINT, or by the end of its standard input if it is to end with
@@ -52,7 +53,7 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 }
 
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
-    let mut stop = signals::Stop::listen(ends_with_parent)?;
+    let mut stop = Stop::listen(ends_with_parent)?;
     clients::raise_files_limit();
     allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
@@ -122,10 +123,10 @@ fn assemble(
         connections_max: clients::connections_max(&config, ring.members().len(), None)?,
         is_local: ports.clients.are_local(),
     };
-    let common = Arc::new(Common::new(node.id(), config, security, ring, clock, facts));
-    let engine = Engine::new(node, store, links, &common, out);
+    let shared = Arc::new(SharedState::new(node.id(), config, security, ring, clock, facts));
+    let engine = Engine::new(node, store, links, &shared, out);
     Ok(Rc::new(Shell {
-        common,
+        shared,
         engine: RefCell::new(engine),
         faults: RefCell::default(),
         health: RefCell::default(),
@@ -137,20 +138,20 @@ fn assemble(
     }))
 }
 
-async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: signals::Stop) -> anyhow::Result<ExitCode> {
+async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) -> anyhow::Result<ExitCode> {
     let Ports { peers, mut clients } = ports;
-    let config = &shell.common.config;
+    let config = &shell.shared.config;
     let [dynamodb, memcached] = listeners::open_later_ports(shell, &mut clients);
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
-    tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
+    tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().pubsub).deliver_queued());
     spawn(shell, async |shell| {
-        subscriptions::tell_peers(&shell.engine, &shell.common).await
+        subscriptions::tell_peers(&shell.engine, &shell.shared).await
     });
     spawn(shell, async |shell| {
-        bursts::end_each(&shell.engine, shell.common.clock).await
+        bursts::end_each(&shell.engine, shell.shared.clock).await
     });
     #[cfg(target_os = "linux")]
-    tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
+    tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.shared.rings()));
     tokio::task::spawn_local(metrics::stats::record(Rc::clone(shell)));
     admin::start(shell);
     tokio::task::spawn_local(backups::drive(Rc::clone(shell)));
@@ -168,9 +169,9 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: signals:
     );
     tokio::task::spawn_local(readiness::log_when_ready(Rc::clone(shell)));
     tokio::task::spawn_local(readiness::show_readiness(Rc::clone(shell)));
-    let (reason, time_max) = tokio::select! {
+    let StopRequest { reason, time_max } = tokio::select! {
         asked = stop.asked() => asked,
-        () = membership.ended() => ("it is no member any more", signals::DRAIN_TIME_MAX),
+        () = membership.ended() => StopRequest { reason: "it is no member any more", time_max: DRAIN_TIME_MAX },
     };
     tracing::info!(reason, "the node stops");
     systemd::stopping();

@@ -25,10 +25,10 @@ const MOVE_TIME: Duration = Duration::from_millis(500);
 /// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its
 /// groups over first, so that they move once, to the next leader.
 pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
-    let common = &shell.common;
+    let shared = &shell.shared;
     let engine = || shell.engine.borrow_mut();
-    let is_followed = common.config.redis_cluster || common.clients.channels.roster.has_sentinel_clients();
-    if !(is_followed && common.discovery().sends_clients_here() && engine().links.is_any_connected()) {
+    let is_followed = shared.config.redis_cluster || shared.clients.channels.roster.has_sentinel_clients();
+    if !(is_followed && shared.discovery().sends_clients_here() && engine().links.is_any_connected()) {
         return engine().withdraw();
     }
     engine().leave();
@@ -45,8 +45,8 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
 /// pipeline is read from a client, or those that ask on and on would keep the node from ending. Each step has a part of
 /// the time: what the other nodes wait for leaves, however slow a client or one of them is.
 pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
-    let clients = &shell.common.clients;
-    shell.common.enter(Stage::Draining);
+    let clients = &shell.shared.clients;
+    shell.shared.enter(Stage::Draining);
     let began = Instant::now();
     let [others_know, clients_go, commits_end, connections_end] =
         [2, 6, 8, 10].map(|tenths| began + time_max * tenths / 10);
@@ -90,7 +90,7 @@ async fn wait_while(until: Instant, mut is_busy: impl FnMut() -> bool) {
 
 /// Ends the core and the shards, and closes the store.
 pub fn finish(shell: &Rc<Shell>, shards: &Shards) -> ExitCode {
-    shell.common.enter(Stage::Over);
+    shell.shared.enter(Stage::Over);
     shards.join();
     // Nothing steps the core from here on: this thread runs nothing else.
     match shell.engine.borrow_mut().stop() {

@@ -66,6 +66,15 @@ pub struct LinkStats {
     pub postponed: u64,
 }
 
+/// The state of the link to one peer, for the status and the metrics.
+#[derive(Clone, Copy, Debug)]
+pub struct LinkReport {
+    pub peer: NodeId,
+    pub is_up: bool,
+    pub stats: LinkStats,
+    pub queued_bytes: usize,
+}
+
 #[derive(Debug, Default)]
 struct Link {
     outgoing: Option<Rc<Outgoing>>,
@@ -114,7 +123,7 @@ impl Links {
     }
 
     pub fn queued_bytes(&self) -> usize {
-        self.stats().map(|(.., queued)| queued).sum()
+        self.stats().map(|link| link.queued_bytes).sum()
     }
 
     /// How far client traffic may fill a peer's queue. While all queues together are over their limit, each gets only
@@ -378,10 +387,12 @@ impl Links {
     }
 
     /// Every peer: whether it has a connection, its counters, and its unsent bytes.
-    pub fn stats(&self) -> impl Iterator<Item = (NodeId, bool, LinkStats, usize)> {
-        self.links.iter().map(|(&node, link)| {
-            let queued = link.outgoing.as_ref().map_or(0, |outgoing| outgoing.len());
-            (node, link.outgoing.is_some(), link.stats, queued)
+    pub fn stats(&self) -> impl Iterator<Item = LinkReport> {
+        self.links.iter().map(|(&peer, link)| LinkReport {
+            peer,
+            is_up: link.outgoing.is_some(),
+            stats: link.stats,
+            queued_bytes: link.outgoing.as_ref().map_or(0, |outgoing| outgoing.len()),
         })
     }
 

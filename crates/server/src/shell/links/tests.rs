@@ -97,7 +97,7 @@ fn long_answers_leave_room_for_short_ones_and_both_for_what_nodes_say_of_themsel
     assert!(!outgoing.is_given_up());
     drain(&outgoing);
     assert!(links.send(&[peer], &answer(100_000)).is_empty(), "there is room again");
-    let (_, _, stats, _) = links.stats().next().expect("a peer");
+    let stats = links.stats().next().expect("a peer").stats;
     assert_eq!((stats.refused, stats.overflows), (3, 0));
 }
 

@@ -18,20 +18,20 @@ use crate::shell::state::Shell;
 use shard_threads::Shards;
 
 /// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
 /// ready, but no longer than this.
 const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
-const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
+const FIRST_CHECK_EVERY: Duration = Duration::from_millis(2);
 
 /// Accepts clients, except while this node is about to be removed.
 pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners: Listeners) {
     let until = Instant::now() + FIRST_WAIT_MAX;
     while readiness::readiness(&shell).is_err() && Instant::now() < until {
-        sleep(FIRST_LOOK_EVERY).await;
+        sleep(FIRST_CHECK_EVERY).await;
     }
     loop {
         tokio::select! {
@@ -40,20 +40,20 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
         }
         listeners.close_ports();
         tracing::info!("this node has handed over all that it held: it takes no more clients");
-        shell.common.enter(Stage::Closed);
-        let mut rings = shell.common.rings();
-        let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
+        shell.shared.enter(Stage::Closed);
+        let mut rings = shell.shared.rings();
+        let stays = rings.wait_for(|ring| ring.cluster().member(shell.shared.id).is_some_and(Member::may_hold));
         tokio::select! {
             // Callers at the admin socket are sent away too, and don't wait in silence.
             () = accept(&shell, &shards, &listeners) => {}
             _ = timeout(CLOSED_TIME_MAX, stays) => {}
         }
-        while let Err(error) = listeners.open_ports(&shell.common.config) {
+        while let Err(error) = listeners.open_ports(&shell.shared.config) {
             tracing::error!("{error:#}");
             sleep(BIND_AGAIN_AFTER).await;
         }
         open_later_ports(&shell, &mut listeners);
-        shell.common.enter(Stage::Serving);
+        shell.shared.enter(Stage::Serving);
         tracing::info!("this node is still a member: it takes clients again");
     }
 }
@@ -61,11 +61,11 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
 /// Opens the DynamoDB and memcached ports, and returns their addresses. A port that stays closed becomes a finding.
 pub fn open_later_ports(shell: &Shell, listeners: &mut Listeners) -> [Option<String>; 2] {
     let closed_ports = &mut shell.health.borrow_mut().closed_ports;
-    listeners.open_later_ports(&shell.common.config, shell.common.ring().cluster(), closed_ports)
+    listeners.open_later_ports(&shell.shared.config, shell.shared.ring().cluster(), closed_ports)
 }
 
 async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
-    let (clients, security) = (&shell.common.clients, &shell.common.security);
+    let (clients, security) = (&shell.shared.clients, &shell.shared.security);
     loop {
         shards.take(listeners.accept().await);
         // Strangers that are replaced close in tasks of their own. A burst would fill the users' half before they do.
@@ -80,22 +80,22 @@ async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
 }
 
 async fn becomes_dismissible(shell: &Shell) {
-    let id = shell.common.id;
+    let id = shell.shared.id;
     let is_dismissible = || {
         let engine = shell.engine.borrow();
         let node = engine.node();
         node.ring().cluster().dismissible(&node.survey()).contains(&id)
     };
     while is_dismissible() {
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_EVERY).await;
     }
-    let mut rings = shell.common.rings();
+    let mut rings = shell.shared.rings();
     while !is_dismissible() {
         drop(
             rings
                 .wait_for(|ring| ring.cluster().member(id).is_some_and(Member::is_leaving))
                 .await,
         );
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_EVERY).await;
     }
 }

@@ -19,14 +19,14 @@ use crate::shell::engine::returns::Returns;
 use crate::shell::listeners::greeting;
 use crate::shell::net::ports::{Arrival, Protocol};
 use crate::shell::net::stream::Stream;
-use crate::shell::shards::channel::{self, Channel, Near};
-use crate::shell::shards::{Shard, Way};
-use crate::shell::shared::{Common, Stage};
+use crate::shell::shards::channel::{self, Channel, ShardEnd};
+use crate::shell::shards::{CoreRoute, Shard};
+use crate::shell::shared::{SharedState, Stage};
 use crate::shell::state::Shell;
 use crate::shell::{http, resp};
 
 /// An admitted connection on its way to its shard.
-struct Handed {
+struct HandedConnection {
     stream: std::net::TcpStream,
     address: SocketAddr,
     client: Admitted,
@@ -34,15 +34,15 @@ struct Handed {
 }
 
 /// A shard on a thread of its own.
-struct Away {
+struct ShardThread {
     channel: Arc<Channel>,
-    arrivals: mpsc::UnboundedSender<Handed>,
+    arrivals: mpsc::UnboundedSender<HandedConnection>,
 }
 
 /// All shards, seen from the first.
 pub struct Shards {
     first: Rc<Shard>,
-    others: Vec<Away>,
+    others: Vec<ShardThread>,
     threads: RefCell<Vec<JoinHandle<()>>>,
 }
 
@@ -52,30 +52,30 @@ impl Shards {
     /// # Errors
     /// If the system can't start one.
     pub fn start(shell: &Rc<Shell>, mut seeds: Random) -> anyhow::Result<Self> {
-        let common = &shell.common;
+        let shared = &shell.shared;
         let first = Rc::new(Shard::new(
-            Arc::clone(common),
+            Arc::clone(shared),
             0,
-            Way::Here(Rc::clone(shell)),
+            CoreRoute::Local(Rc::clone(shell)),
             seeds.next_u64(),
         ));
-        look_after(&first);
+        spawn_upkeep(&first);
         tokio::task::spawn_local(resp::follow_changes(Rc::clone(&first)));
         let mut threads = Vec::new();
-        let mut start = |number: u16| -> anyhow::Result<Away> {
+        let mut start = |number: u16| -> anyhow::Result<ShardThread> {
             let channel = Arc::<Channel>::default();
-            let returns = Rc::new(Returns::new(Arc::clone(&common.clients)));
+            let returns = Rc::new(Returns::new(Arc::clone(&shared.clients)));
             tokio::task::spawn_local(channel::return_outcomes(Rc::clone(&returns), Arc::clone(&channel)));
             tokio::task::spawn_local(channel::serve(Rc::clone(shell), Arc::clone(&channel), returns));
             let (arrivals, arrived) = mpsc::unbounded_channel();
             let (started, has_started) = std::sync::mpsc::channel();
             let work = {
-                let (common, channel, seed) = (Arc::clone(common), Arc::clone(&channel), seeds.next_u64());
+                let (shared, channel, seed) = (Arc::clone(shared), Arc::clone(&channel), seeds.next_u64());
                 move || match LocalRuntime::new() {
                     Ok(runtime) => {
                         // The first shard waits for this.
                         let _ = started.send(Ok(()));
-                        runtime.block_on(run(common, number.into(), channel, arrived, seed));
+                        runtime.block_on(run(shared, number.into(), channel, arrived, seed));
                     }
                     Err(error) => drop(started.send(Err(error))),
                 }
@@ -83,9 +83,9 @@ impl Shards {
             let thread = std::thread::Builder::new().name(format!("torc-shard-{number}"));
             threads.push(thread.spawn(work).context("cannot start the thread of a shard")?);
             has_started.recv()?.context("cannot start the runtime of a shard")?;
-            Ok(Away { channel, arrivals })
+            Ok(ShardThread { channel, arrivals })
         };
-        let others = (1..common.config.shards())
+        let others = (1..shared.config.shards())
             .map(&mut start)
             .collect::<anyhow::Result<_>>()?;
         let threads = RefCell::new(threads);
@@ -99,7 +99,7 @@ impl Shards {
             address,
             protocol,
         } = arrival;
-        let clients = &self.first.common.clients;
+        let clients = &self.first.shared.clients;
         let admitted = match stream {
             Stream::Unix(_) => clients.admit_administrator(),
             Stream::Tcp(_) | Stream::Tls(_) => clients.admit(),
@@ -107,9 +107,9 @@ impl Shards {
         match (admitted, stream) {
             (None, stream) => {
                 // The answer is plain text, of which a client that speaks TLS makes "wrong version number".
-                if self.first.common.security.is_secured() && clients.counts().1.is_power_of_two() {
+                if self.first.shared.security.is_secured() && clients.refused().is_power_of_two() {
                     tracing::warn!(
-                        refused = clients.counts().1,
+                        refused = clients.refused(),
                         "clients are refused: see limits.connections_max"
                     );
                 }
@@ -132,7 +132,7 @@ impl Shards {
         protocol: Protocol,
     ) -> anyhow::Result<()> {
         let shard = &self.others[client.shard - 1];
-        let sent = shard.arrivals.send(Handed {
+        let sent = shard.arrivals.send(HandedConnection {
             stream: stream.into_std()?,
             address,
             client,
@@ -157,24 +157,24 @@ impl Shards {
 
 /// What the thread of a shard does.
 async fn run(
-    common: Arc<Common>,
+    shared: Arc<SharedState>,
     number: usize,
     channel: Arc<Channel>,
-    mut arrived: mpsc::UnboundedReceiver<Handed>,
+    mut arrived: mpsc::UnboundedReceiver<HandedConnection>,
     seed: u64,
 ) {
-    let near = Rc::new(Near::new(channel, Arc::clone(&common)));
-    tokio::task::spawn_local(Rc::clone(&near).hand_over());
-    tokio::task::spawn_local(Rc::clone(&near).deliver());
-    let shard = Rc::new(Shard::new(Arc::clone(&common), number, Way::Across(near), seed));
-    look_after(&shard);
+    let end = Rc::new(ShardEnd::new(channel, Arc::clone(&shared)));
+    tokio::task::spawn_local(Rc::clone(&end).hand_over());
+    tokio::task::spawn_local(Rc::clone(&end).deliver());
+    let shard = Rc::new(Shard::new(Arc::clone(&shared), number, CoreRoute::Remote(end), seed));
+    spawn_upkeep(&shard);
     loop {
         let arrival = tokio::select! {
             arrival = arrived.recv() => arrival,
-            () = common.reached(Stage::Over) => return,
+            () = shared.reached(Stage::Over) => return,
         };
         let Some(arrival) = arrival else { return };
-        let Handed {
+        let HandedConnection {
             stream,
             address,
             client,
@@ -187,7 +187,7 @@ async fn run(
     }
 }
 
-fn look_after(shard: &Rc<Shard>) {
+fn spawn_upkeep(shard: &Rc<Shard>) {
     tokio::task::spawn_local(Rc::clone(shard).watch());
     tokio::task::spawn_local(Rc::clone(shard).stop());
     tokio::task::spawn_local(Rc::clone(shard).keep_following_keys());
@@ -203,7 +203,7 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
         let client = shard.add(admitted.id, address);
         let talk = async {
             // Boxed, or every connection would keep the memory of its handshake.
-            let stream = Box::pin(greeting::greet(&shard.common.security, &client, stream)).await?;
+            let stream = Box::pin(greeting::greet(&shard.shared.security, &client, stream)).await?;
             match protocol {
                 Protocol::Http | Protocol::DynamoDb => http::serve(&shard, stream, &client, protocol).await,
                 Protocol::Resp | Protocol::Memcached => {
@@ -213,7 +213,7 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
             Some(())
         };
         client.unless_cut(std::pin::pin!(talk)).await;
-        client.caller.cease_to_be_stranger();
+        client.caller.stop_authentication_timer();
         shard.abandon(&client);
         shard.remove(admitted.id);
         drop(admitted);

@@ -56,15 +56,15 @@ impl Default for Window {
 
 impl Window {
     fn estimate(&self, hash: u64) -> u32 {
-        let counts = self.counters.iter().zip(places(hash)).map(|(row, place)| row[place]);
+        let counts = self.counters.iter().zip(columns(hash)).map(|(row, column)| row[column]);
         counts.min().unwrap_or(0)
     }
 
     fn note(&mut self, hash: u64, bucket: BucketId, key: &[u8]) {
         // Only the least counters rise: the others count other keys too (conservative update).
         let requests = self.estimate(hash).saturating_add(1);
-        for (row, place) in self.counters.iter_mut().zip(places(hash)) {
-            row[place] = row[place].max(requests);
+        for (row, column) in self.counters.iter_mut().zip(columns(hash)) {
+            row[column] = row[column].max(requests);
         }
         if requests <= self.least {
             return;
@@ -147,7 +147,7 @@ impl HotKeys {
 }
 
 /// A row's counter for a hash: sixteen bits of it each.
-fn places(hash: u64) -> [usize; ROWS] {
+fn columns(hash: u64) -> [usize; ROWS] {
     [hash, hash >> 16, hash >> 32, hash >> 48].map(|bits| bits as usize % WIDTH)
 }
 

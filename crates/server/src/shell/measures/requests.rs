@@ -41,7 +41,7 @@ pub struct Totals {
 
 /// Everything that is counted in the shell.
 #[derive(Clone, Debug, Default)]
-pub struct Measures {
+pub struct RequestMeasures {
     /// By operation, from the first byte understood to the answer.
     latencies: [Latency; Operation::ALL.len()],
     notices: BTreeMap<&'static str, u64>,
@@ -49,7 +49,7 @@ pub struct Measures {
     pub siblings: [u64; 5],
 }
 
-impl Measures {
+impl RequestMeasures {
     /// A request was answered.
     pub fn answered(&mut self, operation: Operation, outcome: &Outcome, took_us: u64) {
         self.latencies[operation as usize].add(took_us);

@@ -38,7 +38,7 @@ pub struct Reading {
 }
 
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct Trends {
     /// The newest first.
     readings: VecDeque<Reading>,
     /// The last one of each kind, by its name.
@@ -55,7 +55,7 @@ struct Episode {
     shown_until: Time,
 }
 
-impl Watch {
+impl Trends {
     pub fn add(&mut self, now: Time, new: Reading) {
         let old = self.readings.get(WINDOW - 1).copied().unwrap_or_default();
         self.readings.push_front(new);

@@ -4,7 +4,7 @@ use torc_core::cluster::backups::JobKind;
 use torc_frontends::http::api::BackupJob;
 
 use crate::shell::measures::exposition::Exposition;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 
 const KINDS: [(JobKind, &str); 3] = [
     (JobKind::Backup, "backup"),
@@ -12,8 +12,8 @@ const KINDS: [(JobKind, &str); 3] = [
     (JobKind::Restore, "restore"),
 ];
 
-pub(super) fn backups(common: &Common, exposition: &mut Exposition) {
-    let ring = common.ring();
+pub(super) fn backups(shared: &SharedState, exposition: &mut Exposition) {
+    let ring = shared.ring();
     let backups = ring.cluster().backups();
     let by_kind = |is_so: &dyn Fn(JobKind) -> bool| {
         Vec::from(KINDS.map(|(kind, name)| (vec![("kind", name.into())], f64::from(u8::from(is_so(kind))))))
@@ -29,7 +29,7 @@ pub(super) fn backups(common: &Common, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_backup_interval_seconds",
         "How often backups are to begin; 0 if only on request",
-        (common.config.backup.every_hours * 3_600) as f64,
+        (shared.config.backup.every_hours * 3_600) as f64,
     );
     exposition.gauges(
         "torc_backup_job_running",
@@ -41,7 +41,7 @@ pub(super) fn backups(common: &Common, exposition: &mut Exposition) {
         "1 if the last job of this kind has failed or was cancelled",
         by_kind(&|kind| backups.last(kind).is_some_and(|(_, error)| error.is_some())),
     );
-    let jobs = BackupJob::all(ring.cluster(), common.clock.now().wall);
+    let jobs = BackupJob::all(ring.cluster(), shared.clock.now().wall);
     exposition.gauge(
         "torc_backup_job_bytes",
         "Bytes that the running or last job has written to the target, or read from it",

@@ -15,7 +15,7 @@ use torc_frontends::requests::{Operation, RequestCounts, Verdict};
 
 use crate::shell::clients::State;
 use crate::shell::measures::exposition::{Exposition, Labels};
-use crate::shell::measures::requests::{Measures, histogram};
+use crate::shell::measures::requests::{RequestMeasures, histogram};
 use crate::shell::state::Shell;
 use crate::shell::system::process;
 use crate::shell::{autoscaler, health};
@@ -24,8 +24,8 @@ use crate::shell::{autoscaler, health};
 pub fn text(shell: &Shell) -> String {
     let mut exposition = Exposition::default();
     let engine = shell.engine.borrow();
-    requests(shell.common.requests(), &engine.measures, &mut exposition);
-    shell.common.dynamodb.expose(engine.now().time, &mut exposition);
+    requests(shell.shared.requests(), &engine.measures, &mut exposition);
+    shell.shared.dynamodb.expose(engine.now().time, &mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);
     cluster::cluster(engine.node(), &mut exposition);
@@ -36,14 +36,14 @@ pub fn text(shell: &Shell) -> String {
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
     autoscaler::expose(shell, &mut exposition);
-    backups::backups(&shell.common, &mut exposition);
-    security::security(&shell.common, &mut exposition);
+    backups::backups(&shell.shared, &mut exposition);
+    security::security(&shell.shared, &mut exposition);
     process(shell, &mut exposition);
     health::expose(shell, &mut exposition);
     exposition.text()
 }
 
-fn requests(requests: &RequestCounts, measures: &Measures, exposition: &mut Exposition) {
+fn requests(requests: &RequestCounts, measures: &RequestMeasures, exposition: &mut Exposition) {
     let mut counts = Vec::new();
     let mut latencies = Vec::new();
     for operation in Operation::ALL {
@@ -87,17 +87,17 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_request_bytes_in_flight",
         "Bytes of requests and answers that client connections hold, beyond the little that each may",
-        shell.common.clients.memory_budget.taken() as f64,
+        shell.shared.clients.memory_budget.taken() as f64,
     );
-    let (accepted, refused) = shell.common.clients.counts();
+    let (accepted, refused) = (shell.shared.clients.accepted(), shell.shared.clients.refused());
     exposition.gauge(
         "torc_client_connections",
         "Open client connections",
-        shell.common.clients.open() as f64,
+        shell.shared.clients.open() as f64,
     );
-    let watchers = shell.common.clients.watchers.load(std::sync::atomic::Ordering::Relaxed);
+    let watchers = shell.shared.clients.watchers.load(std::sync::atomic::Ordering::Relaxed);
     exposition.gauge("torc_watchers", "Open watches", watchers as f64);
-    let by_shard = shell.common.clients.open_by_shard().enumerate();
+    let by_shard = shell.shared.clients.open_by_shard().enumerate();
     exposition.gauges(
         "torc_shard_client_connections",
         "Open client connections of each shard; the first, which runs the core, has some only if it is alone",
@@ -120,7 +120,7 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
         "Client connections ended because nothing was asked, a request did not arrive or answers were not read for too \
          long",
         shell
-            .common
+            .shared
             .clients
             .timed_out()
             .filter(|&(state, _)| state != State::Waiting)
@@ -133,7 +133,7 @@ fn process(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_uptime_seconds",
         "Since this process began to serve",
-        shell.common.started.elapsed().as_secs_f64(),
+        shell.shared.started.elapsed().as_secs_f64(),
     );
     exposition.gauge(
         "torc_resident_memory_bytes",

@@ -5,6 +5,7 @@ use torc_core::site::admission::ShedReason;
 use torc_core::site::circuit::CircuitView;
 
 use crate::shell::engine::notices::name;
+use crate::shell::links::LinkReport;
 use crate::shell::measures::exposition::{Exposition, Labels};
 use crate::shell::state::Shell;
 
@@ -14,7 +15,7 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
     let node = engine.node();
     let admission = node.admission();
     let reasons = ShedReason::ALL.map(|reason| (reason.name(), admission.stats.shed[reason as usize]));
-    let over_budget = shell.common.clients.memory_budget.refused() + node.stats().over_budget;
+    let over_budget = shell.shared.clients.memory_budget.refused() + node.stats().over_budget;
     let shed = reasons.into_iter().chain([("bytes", over_budget)]);
     exposition.counters(
         "torc_shed",
@@ -53,7 +54,7 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
         admission.oldest_ms as f64 / 1e3,
     );
     let of = |value: fn(&CircuitView) -> f64| {
-        let labelled = |(peer, view)| (vec![("peer", name(&shell.common.ring(), peer))], value(&view));
+        let labelled = |(peer, view)| (vec![("peer", name(&shell.shared.ring(), peer))], value(&view));
         node.circuits().map(labelled).collect::<Vec<_>>()
     };
     exposition.gauges(
@@ -98,7 +99,7 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
         exposition.counter(name, help, value);
     }
     let counts = |value: fn(&CircuitView) -> u64| {
-        let labelled = |(peer, view)| (vec![("peer", name(&shell.common.ring(), peer))], value(&view));
+        let labelled = |(peer, view)| (vec![("peer", name(&shell.shared.ring(), peer))], value(&view));
         node.circuits().map(labelled).collect::<Vec<_>>()
     };
     exposition.counters(
@@ -120,8 +121,14 @@ pub(super) fn peers(shell: &Shell, exposition: &mut Exposition) {
     let (mut connections, mut messages, mut bytes, mut unsent, mut overflows) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let (mut refused, mut postponed) = (Vec::new(), Vec::new());
-    for (peer, is_up, stats, queued_bytes) in engine.links.stats() {
-        let labels: Labels = vec![("peer", name(&shell.common.ring(), peer))];
+    for LinkReport {
+        peer,
+        is_up,
+        stats,
+        queued_bytes,
+    } in engine.links.stats()
+    {
+        let labels: Labels = vec![("peer", name(&shell.shared.ring(), peer))];
         up.push((labels.clone(), f64::from(u8::from(is_up))));
         queued.push((labels.clone(), queued_bytes as f64));
         connections.push((labels.clone(), stats.connections));

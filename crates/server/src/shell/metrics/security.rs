@@ -3,10 +3,10 @@
 use torc_host::config::Allow;
 
 use crate::shell::measures::exposition::Exposition;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 
-pub(super) fn security(common: &Common, exposition: &mut Exposition) {
-    let (config, security) = (&common.config, &common.security);
+pub(super) fn security(shared: &SharedState, exposition: &mut Exposition) {
+    let (config, security) = (&shared.config, &shared.security);
     let one_if = |is_so: bool| f64::from(u8::from(is_so));
     exposition.gauge(
         "torc_secured",

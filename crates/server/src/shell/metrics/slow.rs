@@ -3,11 +3,11 @@
 use torc_core::access::{Need, Rights, allows};
 use torc_frontends::http::api::SlowView;
 
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 
 /// The last slow requests, with the keys that a client with these rights may read.
-pub fn view(common: &Common, rights: &Rights) -> SlowView {
-    let mut requests = Vec::from(common.slow.kept().clone());
+pub fn view(shared: &SharedState, rights: &Rights) -> SlowView {
+    let mut requests = Vec::from(shared.slow.kept().clone());
     let may_read = |bucket: &str| allows(rights, Need::Read(bucket)).is_ok();
     for request in &mut requests {
         if !request.bucket.as_deref().is_some_and(may_read) {
@@ -15,8 +15,8 @@ pub fn view(common: &Common, rights: &Rights) -> SlowView {
         }
     }
     SlowView {
-        name: common.config.name.clone(),
-        slow_ms: common.config.slow_ms,
+        name: shared.config.name.clone(),
+        slow_ms: shared.config.slow_ms,
         requests,
     }
 }

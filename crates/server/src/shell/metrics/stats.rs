@@ -10,12 +10,12 @@ use crate::shell::state::Shell;
 
 /// Takes a sample at each full second of the calendar, so that those of all nodes cover the same time.
 pub async fn record(shell: Rc<Shell>) {
-    let wall_ms = || shell.common.clock.now().wall.0;
+    let wall_ms = || shell.shared.clock.now().wall.0;
     loop {
         // The timer and the calendar may disagree by a millisecond.
         let second = (wall_ms() + 10) / 1_000 + 1;
         tokio::time::sleep(Duration::from_millis((second * 1_000).saturating_sub(wall_ms()))).await;
-        let total = shell.engine.borrow().measures.total(shell.common.requests());
+        let total = shell.engine.borrow().measures.total(shell.shared.requests());
         shell.history.borrow_mut().add((wall_ms() + 10) / 1_000, total);
     }
 }
@@ -23,9 +23,9 @@ pub async fn record(shell: Rc<Shell>) {
 /// The newest samples, at most `count`.
 pub fn view(shell: &Shell, count: usize) -> StatsView {
     StatsView {
-        name: shell.common.config.name.clone(),
+        name: shell.shared.config.name.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
-        uptime_seconds: shell.common.started.elapsed().as_secs(),
+        uptime_seconds: shell.shared.started.elapsed().as_secs(),
         latency_bounds_us: LATENCY_BOUNDS_US.into(),
         samples: shell.history.borrow().newest(count),
     }

@@ -15,8 +15,8 @@ use crate::shell::state::Shell;
 /// # Errors
 /// If a name is not a peer's. The old set stays in force.
 pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
-    let ring = shell.common.ring();
-    let peer = |name: &str| ring.cluster().named(name).filter(|node| *node != shell.common.id);
+    let ring = shell.shared.ring();
+    let peer = |name: &str| ring.cluster().named(name).filter(|node| *node != shell.shared.id);
     faults.check_names(|name| peer(name).is_some())?;
     let [least, most] = faults.delay_ms;
     let links = LinkFaults {
@@ -26,7 +26,7 @@ pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
         delay_ms: (most > 0).then_some((u64::from(least), u64::from(most))),
     };
     let mut engine = shell.engine.borrow_mut();
-    let usual = shell.common.config.admission();
+    let usual = shell.shared.config.admission();
     engine.set_admission(AdmissionLimits {
         running_max: faults.running_max.map_or(usual.running_max, |most| most as usize),
         ..usual

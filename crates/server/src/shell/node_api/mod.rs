@@ -27,12 +27,12 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         request,
         NodeRequest::Cluster | NodeRequest::Status | NodeRequest::Metrics
     ) {
-        Box::pin(admin::replica_status::look_at_groups(shell)).await;
+        Box::pin(admin::replica_status::refresh_groups(shell)).await;
     }
     let reply = match request {
-        NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.shared.ring())),
         NodeRequest::Cluster => {
-            let name = &shell.common.config.cluster;
+            let name = &shell.shared.config.cluster;
             HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
         }
         NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
@@ -50,11 +50,11 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Relay { node, target } => Box::pin(relay::ask(shell, &node, &target, rights))
             .await
             .unwrap_or_else(HttpReply::from),
-        NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring())),
+        NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.shared.ring())),
         NodeRequest::Status => HttpReply::document(&status(shell, rights)),
-        NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.shared.ring())),
         NodeRequest::Stats(samples) => HttpReply::document(&metrics::stats::view(shell, samples)),
-        NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.common, rights)),
+        NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.shared, rights)),
         NodeRequest::Checkup => HttpReply::document(&Box::pin(health::checkup::answer(shell)).await),
         NodeRequest::Healthz => HttpReply::healthy(),
         NodeRequest::Readyz => {
@@ -70,8 +70,8 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             tracing::info!(work = work.name(), ?change, "an operator changes background work");
             pace(shell, work)
         }
-        NodeRequest::InspectContext(context) => inspect_context(&context, &*shell.common.ring()),
-        NodeRequest::ShowFaults | NodeRequest::SetFaults(_) if !shell.common.config.allow_faults => {
+        NodeRequest::InspectContext(context) => inspect_context(&context, &*shell.shared.ring()),
+        NodeRequest::ShowFaults | NodeRequest::SetFaults(_) if !shell.shared.config.allow_faults => {
             Problem::no_such_path().reply()
         }
         NodeRequest::ShowFaults => HttpReply::document(&*shell.faults.borrow()),

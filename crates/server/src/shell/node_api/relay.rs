@@ -28,7 +28,7 @@ static ANSWERING: Semaphore = Semaphore::const_new(64);
 /// # Errors
 /// Why it can't be asked.
 pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Result<HttpReply, Problem> {
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let found = ring
         .cluster()
         .named(name)
@@ -37,7 +37,7 @@ pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Resu
         let text = format!("no member is named '{name}'; GET /v1/cluster lists them");
         return Err(Problem::new(Code::NotFound, text));
     };
-    if node == shell.common.id {
+    if node == shell.shared.id {
         return Ok(answer(shell, path, rights).await);
     } else if member.features & features::ACCESS == 0 {
         let text = format!("the release of '{name}' takes no relayed requests; ask at its own HTTP port");
@@ -102,15 +102,15 @@ async fn answer(shell: &Shell, path: &str, rights: &Rights) -> HttpReply {
     if !frontend::is_about_one_node(path) {
         return Problem::no_such_path().reply();
     }
-    let (common, ring, headers) = (&shell.common, shell.common.ring(), HeaderMap::new());
-    let now = common.clock.now().wall;
+    let (shared, ring, headers) = (&shell.shared, shell.shared.ring(), HeaderMap::new());
+    let now = shared.clock.now().wall;
     match frontend::route(
         &Method::GET,
         path,
         &headers,
         Bytes::new(),
         ring.catalog(),
-        &common.seals,
+        &shared.seals,
         now,
         rights,
     ) {

@@ -21,6 +21,7 @@ use torc_store::Budget;
 
 use crate::shell::engine::Engine;
 use crate::shell::engine::notices::name;
+use crate::shell::links::LinkReport;
 use crate::shell::state::Shell;
 use crate::shell::{autoscaler, health};
 
@@ -58,7 +59,7 @@ fn scrub(engine: &Engine) -> ScrubView {
 fn hints(shell: &Shell, engine: &Engine) -> HintsView {
     let hints = engine.node().hints();
     let replicas = hints.replicas().map(|of_replica| HintsForView {
-        replica: name(&shell.common.ring(), of_replica.replica),
+        replica: name(&shell.shared.ring(), of_replica.replica),
         records: of_replica.records,
         oldest_at: rfc3339(of_replica.oldest),
     });
@@ -91,7 +92,7 @@ fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
     let (progress, stats) = (node.tombstone_gc(), node.stats());
     let now = engine.now();
     let blocks = progress.blocks.into_iter().map(|(peer, block, since)| BlockView {
-        node: name(&shell.common.ring(), peer),
+        node: name(&shell.shared.ring(), peer),
         reason: match block {
             Block::Away => BlockReason::Away,
             Block::KeepsHints => BlockReason::Hints,
@@ -113,7 +114,7 @@ fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
 fn hot_keys(shell: &Shell, engine: &Engine, rights: &Rights) -> Vec<HotKey> {
     let name = |bucket| {
         shell
-            .common
+            .shared
             .ring()
             .catalog()
             .bucket(bucket)
@@ -145,7 +146,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         eta_seconds: node.backlog(Work::Transfers).seconds_left,
         kind: TransferKind::Rebuild,
         bucket: shell
-            .common
+            .shared
             .ring()
             .catalog()
             .bucket(bucket)
@@ -154,26 +155,33 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         waits_for: waits_for(shell, node, bucket),
     });
     let circuits: BTreeMap<_, _> = node.circuits().collect();
-    let peers = engine.links.stats().map(|(peer, up, _, bytes)| PeerQueue {
-        node: name(&shell.common.ring(), peer),
-        up,
-        bytes: bytes as u64,
-        circuit: match circuits.get(&peer) {
-            Some(circuit) if circuit.is_open => CircuitState::Open,
-            Some(_) | None => CircuitState::Closed,
+    let peers = engine.links.stats().map(
+        |LinkReport {
+             peer,
+             is_up,
+             queued_bytes,
+             ..
+         }| PeerQueue {
+            node: name(&shell.shared.ring(), peer),
+            up: is_up,
+            bytes: queued_bytes as u64,
+            circuit: match circuits.get(&peer) {
+                Some(circuit) if circuit.is_open => CircuitState::Open,
+                Some(_) | None => CircuitState::Closed,
+            },
+            reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
+            read_p95_us: circuits.get(&peer).map_or(0, |circuit| circuit.p95_us),
+            says_slow: circuits.get(&peer).is_some_and(|circuit| circuit.says_slow),
+            reachable: node.is_reachable(peer),
+            says_ready: node
+                .load_of(peer)
+                .and_then(|load| load.usage)
+                .is_some_and(|usage| usage.is_ready),
         },
-        reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
-        read_p95_us: circuits.get(&peer).map_or(0, |circuit| circuit.p95_us),
-        says_slow: circuits.get(&peer).is_some_and(|circuit| circuit.says_slow),
-        reachable: node.is_reachable(peer),
-        says_ready: node
-            .load_of(peer)
-            .and_then(|load| load.usage)
-            .is_some_and(|usage| usage.is_ready),
-    });
+    );
     let admission = node.admission();
     StatusView {
-        name: shell.common.config.name.clone(),
+        name: shell.shared.config.name.clone(),
         hints: hints(shell, &engine),
         dirty_ranges: engine.node().anti_entropy().dirty_ranges as u64,
         anti_entropy: anti_entropy(&engine),
@@ -195,7 +203,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
             waiting_ms: admission.oldest_ms,
             shed: admission.stats.shed.iter().sum(),
             commits: store.queue_depth,
-            connections: shell.common.clients.open() as u64,
+            connections: shell.shared.clients.open() as u64,
             peers: peers.collect(),
         },
         store: StoreView {
@@ -209,7 +217,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
             syncs: store.syncs,
             cache: CacheView {
                 bytes: store.cache_bytes,
-                bytes_max: Budget::split(shell.common.config.memory_max.0).record_cache,
+                bytes_max: Budget::split(shell.shared.config.memory_max.0).record_cache,
                 hits: store.cache_hits,
                 misses: store.cache_misses,
             },
@@ -230,7 +238,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
 fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
     let lacking = node.rebuild_waits_for(bucket).into_iter();
     let views = lacking.map(|(peer, lack)| WaitView {
-        node: name(&shell.common.ring(), peer),
+        node: name(&shell.shared.ring(), peer),
         reason: lack.name().into(),
     });
     views.collect()

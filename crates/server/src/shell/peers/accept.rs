@@ -11,38 +11,38 @@ use torc_host::config::peer_address;
 
 use crate::shell::engine::notices::name;
 use crate::shell::peers::Membership;
-use crate::shell::peers::handshake::{Stranger, Strangers, Warnings};
+use crate::shell::peers::handshake::{InboundHandshake, InboundHandshakes, Warnings};
 
 /// How long a joining node waits for the group's decision before it is told to ask again.
 const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Answers callers, for ever.
 pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
-    let strangers = Strangers::default();
+    let handshakes = InboundHandshakes::default();
     let warnings = Rc::<Warnings>::default();
     loop {
-        let (stranger, socket) = strangers.accept(&listener).await;
+        let (inbound, socket) = handshakes.accept(&listener).await;
         let (membership, warnings) = (Rc::clone(&membership), Rc::clone(&warnings));
         tokio::task::spawn_local(async move {
-            let address = stranger.address;
-            if let Err(error) = welcome(&membership, stranger, socket).await {
-                warnings.turned_away(&membership.shell.common.security, address, &error);
+            let address = inbound.address;
+            if let Err(error) = welcome(&membership, inbound, socket).await {
+                warnings.turned_away(&membership.shell.shared.security, address, &error);
             }
         });
     }
 }
 
-async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStream) -> anyhow::Result<()> {
-    let (caller, call) = stranger.hello(socket, &membership.terms()).await?;
-    let (shell, origin) = (&membership.shell, stranger.origin());
-    let judge = || membership.join_gate(&shell.common.ring()).judge(&caller, origin);
+async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket: TcpStream) -> anyhow::Result<()> {
+    let (caller, call) = inbound.hello(socket, &membership.policy()).await?;
+    let (shell, origin) = (&membership.shell, inbound.origin());
+    let judge = || membership.join_gate(&shell.shared.ring()).judge(&caller, origin);
     if let Ok(JoinDecision::Propose(command)) = judge() {
         propose(membership, *command, &caller).await;
     }
     let verdict = match judge() {
         Ok(verdict) => verdict,
         Err(rejection) => {
-            stranger.reply(call, &Reply::Refused(rejection.to_string())).await?;
+            inbound.reply(call, &Reply::Refused(rejection.to_string())).await?;
             anyhow::bail!("node '{}': {rejection}", caller.member.name);
         }
     };
@@ -51,7 +51,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStr
         .second_process(&caller)
         .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
     {
-        stranger.reply(call, &Reply::Wait(why.clone())).await?;
+        inbound.reply(call, &Reply::Wait(why.clone())).await?;
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
     }
     membership.meet(&caller);
@@ -60,7 +60,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStr
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
     }
     let reply = reply(membership, &verdict, &caller, call.security(&caller));
-    let call = stranger.reply(call, &reply).await?;
+    let call = inbound.reply(call, &reply).await?;
     if let JoinDecision::Link(peer) = verdict {
         membership.link(peer, &caller, call).await;
     }
@@ -70,11 +70,11 @@ async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStr
 /// Proposes a joining node, and waits a moment for the decision.
 async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     let shell = &membership.shell;
-    if shell.common.is_draining() {
+    if shell.shared.is_draining() {
         return;
     }
     shell.engine.borrow_mut().propose(command.clone());
-    let mut rings = shell.common.rings();
+    let mut rings = shell.shared.rings();
     // Another joining node may get the id first. Then this one had better ask again at once.
     let open = Arrival::New(command);
     let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);

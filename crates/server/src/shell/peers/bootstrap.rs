@@ -27,13 +27,13 @@ use crate::shell::admin::begin_bucket_history;
 use crate::shell::engine::completions::Completions;
 use crate::shell::net::ports::Ports;
 use crate::shell::peers::dial::RETRY_TIME_MAX;
-use crate::shell::peers::handshake::{Call, Strangers, Warnings};
+use crate::shell::peers::handshake::{Call, InboundHandshakes, Warnings};
 use crate::shell::peers::remembered;
 use crate::shell::peers::startup::Startup;
-use crate::shell::peers::transport::Terms;
+use crate::shell::peers::transport::TransportPolicy;
 use crate::shell::security::Security;
 use crate::shell::system::random::seed;
-use crate::shell::system::signals::Stop;
+use crate::shell::system::signals::{Stop, StopRequest};
 use crate::shell::system::systemd;
 
 /// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
@@ -71,7 +71,7 @@ pub async fn enter(
     let startup = Startup::default();
     let found = tokio::select! {
         change = find_cluster(config, security, &hello, &bootstrap, &startup) => change.map(Some),
-        (reason, _) = stop.asked() => {
+        StopRequest { reason, .. } = stop.asked() => {
             tracing::info!(reason, "the node stops before it has a cluster");
             Ok(None)
         }
@@ -157,7 +157,7 @@ async fn find_cluster(
         let seeker = bootstrap.borrow().seeker().and_then(peer_address);
         let mut addresses = listed.clone();
         addresses.extend(seeker.filter(|address| !listed.contains(address)));
-        let round = ask_all(&addresses, hello, &terms(config, security), bootstrap).await;
+        let round = ask_all(&addresses, hello, &policy(config, security), bootstrap).await;
         let next = bootstrap.borrow_mut().on_round(&round);
         match next {
             Next::Join(id, snapshot) => {
@@ -197,8 +197,8 @@ async fn find_cluster(
     }
 }
 
-fn terms(config: &Config, security: &Security) -> Terms {
-    Terms {
+fn policy(config: &Config, security: &Security) -> TransportPolicy {
+    TransportPolicy {
         trust: security.peer_trust(),
         takes_plain: !config.is_tls_only(),
     }
@@ -219,15 +219,15 @@ fn addresses(config: &Config) -> anyhow::Result<Vec<String>> {
 async fn ask_all(
     addresses: &[String],
     hello: &Hello,
-    terms: &Terms,
+    policy: &TransportPolicy,
     bootstrap: &RefCell<Bootstrap>,
 ) -> Vec<(String, Result<Reply, String>)> {
     let mut round = Vec::new();
     let mut calls = JoinSet::new();
     for (at, address) in addresses.iter().enumerate() {
         round.push((address.clone(), Err("no answer yet".to_owned())));
-        let (address, hello, terms) = (address.clone(), hello.clone(), terms.clone());
-        calls.spawn_local(async move { (at, Call::make(&address, &hello, &terms).await) });
+        let (address, hello, policy) = (address.clone(), hello.clone(), policy.clone());
+        calls.spawn_local(async move { (at, Call::make(&address, &hello, &policy).await) });
     }
     while let Some(Ok((at, called))) = calls.join_next().await {
         let reply = called.map(|(reply, _)| reply).map_err(|error| format!("{error:#}"));
@@ -252,20 +252,20 @@ async fn answer_nodes(
     let Some(listener) = listener else {
         return std::future::pending().await;
     };
-    let (strangers, warnings) = (Strangers::default(), Rc::<Warnings>::default());
+    let (handshakes, warnings) = (InboundHandshakes::default(), Rc::<Warnings>::default());
     let mut callers = JoinSet::new();
     loop {
-        let (mut stranger, socket) = strangers.accept(listener).await;
+        let (mut inbound, socket) = handshakes.accept(listener).await;
         while callers.try_join_next().is_some() {}
         let (bootstrap, warnings, security) = (Rc::clone(bootstrap), Rc::clone(&warnings), Arc::clone(security));
-        let (terms, seals) = (terms(config, &security), config.seals());
+        let (policy, seals) = (policy(config, &security), config.seals());
         callers.spawn_local(async move {
-            match stranger.hello(socket, &terms).await {
+            match inbound.hello(socket, &policy).await {
                 Ok((caller, call)) => {
-                    let reply = bootstrap.borrow_mut().reply(&caller, &seals, stranger.origin());
-                    drop(stranger.reply(call, &reply).await);
+                    let reply = bootstrap.borrow_mut().reply(&caller, &seals, inbound.origin());
+                    drop(inbound.reply(call, &reply).await);
                 }
-                Err(error) => warnings.turned_away(&security, stranger.address, &error),
+                Err(error) => warnings.turned_away(&security, inbound.address, &error),
             }
         });
     }

@@ -139,7 +139,7 @@ async fn write(
         outgoing.recycle(buffer);
         while !outgoing.postponed().is_empty() {
             shell.engine.borrow_mut().begin_turn();
-            if !shell.engine.borrow_mut().go_on_reading(node) {
+            if !shell.engine.borrow_mut().resume_reads(node) {
                 break;
             }
             yield_now().await;

@@ -79,7 +79,7 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
 
 /// A peer's name and address in the ring; `None` once either node is no member.
 fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
-    let ring = membership.shell.common.ring();
+    let ring = membership.shell.shared.ring();
     let member = ring.cluster().member(peer)?;
     let is_wanted = !member.is_gone && membership.departure().is_none();
     is_wanted.then(|| (member.name.to_string(), peer_address(member).unwrap_or_default()))
@@ -93,9 +93,9 @@ pub async fn seek(membership: Rc<Membership>) {
         // Give the links a moment to deliver the same snapshot.
         let ahead = membership.ahead.take();
         sleep(SEEK_EVERY).await;
-        let ahead = ahead.filter(|(ring, _)| *ring > shell.common.ring().cluster().epoch());
-        let misses_a_peer = shell.engine.borrow().links.stats().any(|(_, is_up, ..)| !is_up);
-        let configured = shell.common.config.join.iter().filter(|_| misses_a_peer);
+        let ahead = ahead.filter(|(ring, _)| *ring > shell.shared.ring().cluster().epoch());
+        let misses_a_peer = shell.engine.borrow().links.stats().any(|link| !link.is_up);
+        let configured = shell.shared.config.join.iter().filter(|_| misses_a_peer);
         let configured = configured.map(|address| (address.clone(), Source::Trusted));
         let mut calls = JoinSet::new();
         for (address, source) in configured.chain(ahead.map(|(_, address)| (address, Source::Claimed))) {
@@ -119,11 +119,12 @@ async fn call(
 ) -> anyhow::Result<Option<(Hello, Call)>> {
     let turned_away = |why: &str| {
         if source == Source::Trusted {
-            let (shell, words) = (&membership.shell, format!("the node at {address} runs, and {why}"));
-            shell.turned_away.replace(Some((shell.common.clock.time(), words)));
+            membership
+                .shell
+                .note_turned_away(format!("the node at {address} runs, and {why}"));
         }
     };
-    let called = Call::make(address, &membership.hello(to), &membership.terms()).await;
+    let called = Call::make(address, &membership.hello(to), &membership.policy()).await;
     if let Some(why) = called
         .as_ref()
         .err()
@@ -152,7 +153,7 @@ async fn call(
     let peer = membership.meet(&hello);
     ensure!(to.is_none() || peer == to, "node '{}' answers there", hello.member.name);
     let may_share = membership
-        .join_gate(&membership.shell.common.ring())
+        .join_gate(&membership.shell.shared.ring())
         .may_share_with(&hello);
     ensure!(may_share, "the cluster is secured, and {}", Unready::TakesPlain);
     Ok(call.map(|call| (hello, call)))
@@ -165,7 +166,7 @@ fn learn(membership: &Membership, teller: &Hello, snapshot: Option<Box<Snapshot>
     if teller.standing.is_some_and(|its| engine.links.is_deaf_to(its.node)) {
         return;
     }
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let gate = membership.join_gate(&ring);
     let lesson = match &snapshot {
         Some(snapshot) => gate.learn(teller, snapshot),

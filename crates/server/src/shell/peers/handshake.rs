@@ -20,10 +20,10 @@ use torc_core::cluster::handshake::{Hello, Origin, Reply};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 use torc_host::tls::peers::Realm;
 
-use crate::shell::clients::open_files::STRANGERS_MAX;
+use crate::shell::clients::open_files::INBOUND_HANDSHAKES_MAX;
 use crate::shell::net::stream::Stream;
 use crate::shell::peers::connection::set_options;
-use crate::shell::peers::transport::{self, Distrusted, Proof, Terms};
+use crate::shell::peers::transport::{self, Distrusted, PeerCertificates, Transport, TransportPolicy};
 use crate::shell::security::Security;
 use crate::shell::security::audit::Refusal;
 
@@ -36,13 +36,13 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 pub struct Call {
     pub stream: Stream,
     /// `None` without TLS.
-    pub proof: Option<Proof>,
+    pub proof: Option<PeerCertificates>,
     /// What was read beyond the handshake.
     pub buffer: BytesMut,
 }
 
 /// A caller that has no reply yet.
-pub struct Stranger {
+pub struct InboundHandshake {
     pub address: SocketAddr,
     /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
     replaced: oneshot::Receiver<Infallible>,
@@ -51,7 +51,7 @@ pub struct Stranger {
 
 /// The callers that have no reply yet.
 #[derive(Default)]
-pub struct Strangers {
+pub struct InboundHandshakes {
     /// Each holds a clone.
     counted: Rc<()>,
     /// Those that have not said hello, the oldest first. One that is dropped here loses its place.
@@ -63,11 +63,16 @@ impl Call {
     ///
     /// # Errors
     /// Why there is no reply.
-    pub async fn make(address: &str, hello: &Hello, terms: &Terms) -> anyhow::Result<(Reply, Self)> {
+    pub async fn make(address: &str, hello: &Hello, policy: &TransportPolicy) -> anyhow::Result<(Reply, Self)> {
         let mut frame = BytesMut::new();
         encode_hello_frame(hello, &mut frame)?;
         let mut failures: Vec<anyhow::Error> = Vec::new();
-        for realm in terms.trust.realms().map(Some).chain(terms.takes_plain.then_some(None)) {
+        for realm in policy
+            .trust
+            .realms()
+            .map(Some)
+            .chain(policy.takes_plain.then_some(None))
+        {
             if realm.is_none() && failures.iter().any(anyhow::Error::is::<Distrusted>) {
                 break;
             }
@@ -101,7 +106,7 @@ impl Call {
         set_options(&socket)?;
         let mut call = Self::new(match realm {
             Some(realm) => transport::connect(socket, realm).await?,
-            None => (Stream::Tcp(socket), None),
+            None => Transport::plain(socket),
         });
         // In TLS 1.3 a caller learns that its certificate is refused only when it reads, even if it could not write.
         let written = call.write(hello).await;
@@ -112,7 +117,7 @@ impl Call {
         }
     }
 
-    fn new((stream, proof): (Stream, Option<Proof>)) -> Self {
+    fn new(Transport { stream, proof }: Transport) -> Self {
         let buffer = BytesMut::new();
         Self { stream, proof, buffer }
     }
@@ -133,9 +138,9 @@ impl Call {
     }
 }
 
-impl Strangers {
+impl InboundHandshakes {
     /// Accepts the next caller for which a slot is free or can be freed.
-    pub async fn accept(&self, listener: &TcpListener) -> (Stranger, TcpStream) {
+    pub async fn accept(&self, listener: &TcpListener) -> (InboundHandshake, TcpStream) {
         loop {
             if self.is_full() {
                 // In a flood, a caller would otherwise be replaced before its hello is read.
@@ -143,8 +148,8 @@ impl Strangers {
             }
             match listener.accept().await {
                 Ok((socket, address)) => {
-                    if let Some(stranger) = self.admit(address) {
-                        return (stranger, socket);
+                    if let Some(inbound) = self.admit(address) {
+                        return (inbound, socket);
                     }
                 }
                 Err(error) => {
@@ -156,7 +161,7 @@ impl Strangers {
     }
 
     /// Gives a caller a slot, if one is free or can be freed.
-    pub fn admit(&self, address: SocketAddr) -> Option<Stranger> {
+    pub fn admit(&self, address: SocketAddr) -> Option<InboundHandshake> {
         let mut silent = self.silent.borrow_mut();
         silent.retain(|(_, stay)| !stay.is_closed());
         if self.is_full() {
@@ -167,7 +172,7 @@ impl Strangers {
         }
         let (stay, replaced) = oneshot::channel();
         silent.push_back((address.ip(), stay));
-        Some(Stranger {
+        Some(InboundHandshake {
             address,
             replaced,
             _counted: Rc::clone(&self.counted),
@@ -175,16 +180,16 @@ impl Strangers {
     }
 
     fn is_full(&self) -> bool {
-        Rc::strong_count(&self.counted) > STRANGERS_MAX
+        Rc::strong_count(&self.counted) > INBOUND_HANDSHAKES_MAX
     }
 }
 
-impl Stranger {
+impl InboundHandshake {
     /// Runs a step on its connection, until its time is over or a newer caller takes the place.
     ///
     /// # Errors
     /// The step's, or why it was given up.
-    pub async fn in_place<T>(&mut self, step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    pub async fn run_step<T>(&mut self, step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         tokio::select! {
             biased;
             ended = in_time(step) => ended,
@@ -205,13 +210,13 @@ impl Stranger {
     ///
     /// # Errors
     /// If it is not trusted, or sends something else, or nothing.
-    pub async fn hello(&mut self, socket: TcpStream, terms: &Terms) -> anyhow::Result<(Hello, Call)> {
+    pub async fn hello(&mut self, socket: TcpStream, policy: &TransportPolicy) -> anyhow::Result<(Hello, Call)> {
         set_options(&socket)?;
         let greeting = async {
-            let mut call = Call::new(transport::accept(socket, terms).await?);
+            let mut call = Call::new(transport::accept(socket, policy).await?);
             Ok((call.read(&FrameDecoder::before_hello()).await?, call))
         };
-        let (frame, call) = self.in_place(greeting).await?;
+        let (frame, call) = self.run_step(greeting).await?;
         self.replaced.close();
         match frame {
             Frame::Hello(hello) => Ok((*hello, call)),
@@ -266,8 +271,8 @@ mod tests {
     /// With TLS a member is silent for a round trip, in which another machine can connect a thousand times.
     #[test]
     fn a_flood_from_one_machine_does_not_replace_a_member_in_its_handshake() {
-        let strangers = Strangers::default();
-        let admit = |host| strangers.admit(([10, 0, 0, host], 1).into()).expect("a place");
+        let handshakes = InboundHandshakes::default();
+        let admit = |host| handshakes.admit(([10, 0, 0, host], 1).into()).expect("a place");
         let mut member = admit(1);
         let mut flood = Vec::from_iter((0..1_000).map(|_| admit(2)));
         assert_eq!(member.replaced.try_recv(), Err(TryRecvError::Empty));

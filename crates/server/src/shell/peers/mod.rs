@@ -60,7 +60,7 @@ pub struct Membership {
 impl Membership {
     /// Answers other nodes and keeps up the links, from now on.
     pub fn start(shell: &Rc<Shell>, listener: Option<TcpListener>) -> Rc<Self> {
-        let config = &shell.common.config;
+        let config = &shell.shared.config;
         let membership = Rc::new(Self {
             shell: Rc::clone(shell),
             own: config.hello(seed()),
@@ -95,23 +95,23 @@ impl Membership {
 
     /// Begins to call each new member, and notices this node's own removal.
     async fn follow_ring(self: Rc<Self>) {
-        let common = &self.shell.common;
-        let mut rings = common.rings();
+        let shared = &self.shell.shared;
+        let mut rings = shared.rings();
         let mut known = BTreeSet::new();
         loop {
-            let ring = common.ring();
-            if ring.member(common.id).is_none() {
+            let ring = shared.ring();
+            if ring.member(shared.id).is_none() {
                 return self.depart();
             }
             self.has_handed_over.set(self.join_gate(&ring).has_handed_over());
             self.end_unsafe_links(&ring);
             let members: BTreeSet<NodeId> = ring.members().iter().map(|member| member.id).collect();
-            for &peer in members.difference(&known).filter(|id| **id != common.id) {
+            for &peer in members.difference(&known).filter(|id| **id != shared.id) {
                 spawn_local(dial::keep_link(Rc::clone(&self), peer));
             }
             if !known.is_empty() && members.len() != known.len() {
-                match clients::connections_max(&common.config, members.len(), Some(common.clients.max())) {
-                    Ok(max) => common.clients.set_max(max),
+                match clients::connections_max(&shared.config, members.len(), Some(shared.clients.max())) {
+                    Ok(max) => shared.clients.set_max(max),
                     Err(error) => tracing::error!("{error}"),
                 }
             }
@@ -135,17 +135,17 @@ impl Membership {
 
     /// Keeps this node's address, machine and release up to date in the cluster state.
     async fn describe(self: Rc<Self>) {
-        let is_upgraded = self.shell.common.ring().cluster().has_feature(features::UPKEEP);
+        let is_upgraded = self.shell.shared.ring().cluster().has_feature(features::UPKEEP);
         if let Some(machine) = self.own.member.machine.as_deref().filter(|_| !is_upgraded) {
             tracing::warn!(
                 machine,
                 "the configured `machine` has no effect until all members are upgraded, so replicas may share it"
             );
         }
-        let mut rings = self.shell.common.rings();
+        let mut rings = self.shell.shared.rings();
         loop {
-            let description = self.join_gate(&self.shell.common.ring()).description();
-            if let Some(command) = description.filter(|_| !self.shell.common.is_draining()) {
+            let description = self.join_gate(&self.shell.shared.ring()).description();
+            if let Some(command) = description.filter(|_| !self.shell.shared.is_draining()) {
                 self.shell.engine.borrow_mut().propose(command);
                 tokio::time::sleep(DESCRIBE_EVERY).await;
             } else if rings.changed().await.is_err() {
@@ -166,25 +166,25 @@ impl Membership {
 
     fn join_gate<'a>(&'a self, ring: &'a Ring) -> JoinGate<'a> {
         JoinGate {
-            id: self.shell.common.id,
+            id: self.shell.shared.id,
             own: &self.own,
             cluster: ring.cluster(),
             seals: &self.seals,
         }
     }
 
-    fn terms(&self) -> transport::Terms {
-        transport::Terms {
-            trust: self.shell.common.security.peer_trust(),
-            takes_plain: self.join_gate(&self.shell.common.ring()).takes_plain_links(),
+    fn policy(&self) -> transport::TransportPolicy {
+        transport::TransportPolicy {
+            trust: self.shell.shared.security.peer_trust(),
+            takes_plain: self.join_gate(&self.shell.shared.ring()).takes_plain_links(),
         }
     }
 
     fn hello(&self, to: Option<NodeId>) -> Hello {
-        let ring = self.shell.common.ring();
+        let ring = self.shell.shared.ring();
         let standing = Some(Standing {
             cluster: ring.cluster().id(),
-            node: self.shell.common.id,
+            node: self.shell.shared.id,
             ring: ring.cluster().epoch(),
         });
         Hello {
@@ -196,7 +196,7 @@ impl Membership {
 
     /// Notes where a peer says that it is. Gives its id, or `None` if it is no peer.
     fn meet(&self, hello: &Hello) -> Option<NodeId> {
-        let ring = self.shell.common.ring();
+        let ring = self.shell.shared.ring();
         let peer = self.join_gate(&ring).peer(hello)?;
         let mut moved = self.moved.borrow_mut();
         if ring.cluster().member(peer)?.address == hello.member.address {
@@ -213,7 +213,7 @@ impl Membership {
 
     /// Two processes must not act as one member. Says so if the caller is the second one.
     fn second_process(&self, caller: &Hello) -> Option<String> {
-        let peer = self.shell.common.ring().cluster().named(&caller.member.name)?;
+        let peer = self.shell.shared.ring().cluster().named(&caller.member.name)?;
         let linked = self.linked.borrow();
         let first = linked
             .get(&peer)
@@ -236,7 +236,7 @@ impl Membership {
         }
         let security = call.security(hello);
         // The cluster may have been secured during the handshake, and `end_unsafe_links` has then missed this link.
-        if self.shell.common.ring().cluster().is_secured() && !security.is_fit_for_secrets() {
+        if self.shell.shared.ring().cluster().is_secured() && !security.is_fit_for_secrets() {
             return;
         }
         self.linked.borrow_mut().insert(peer, hello.clone());

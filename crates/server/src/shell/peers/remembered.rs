@@ -36,19 +36,19 @@ pub fn knows_others(config: &Config) -> bool {
 
 /// Keeps the file up to date, for ever.
 pub async fn keep(shell: Rc<Shell>) {
-    let common = &shell.common;
-    let mut rings = common.rings();
+    let shared = &shell.shared;
+    let mut rings = shared.rings();
     // An empty file is written too: it tells `torc serve --check` that this node is alone.
-    let mut written = read(&common.config.dir).ok().filter(|peers| !peers.is_empty());
+    let mut written = read(&shared.config.dir).ok().filter(|peers| !peers.is_empty());
     loop {
-        let ring = common.ring();
-        let others = ring.cluster().living().filter(|(id, _)| *id != common.id);
+        let ring = shared.ring();
+        let others = ring.cluster().living().filter(|(id, _)| *id != shared.id);
         let addresses: Vec<String> = others
             .filter_map(|(_, member)| peer_address(member))
             .take(ADDRESSES_MAX)
             .collect();
         if written.as_ref() != Some(&addresses) {
-            let (dir, text) = (common.config.dir.clone(), addresses.join("\n"));
+            let (dir, text) = (shared.config.dir.clone(), addresses.join("\n"));
             let result = tokio::task::spawn_blocking(move || replace_file(&dir, PEERS_FILE, &text)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => written = Some(addresses),

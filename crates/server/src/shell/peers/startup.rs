@@ -16,7 +16,7 @@ use torc_host::http_response::respond;
 
 use crate::shell::net::ports::{self, Arrival, Listeners, Protocol};
 use crate::shell::net::stream::Stream;
-use crate::shell::peers::handshake::Strangers;
+use crate::shell::peers::handshake::InboundHandshakes;
 use crate::shell::security::Security;
 
 #[derive(Debug, Default)]
@@ -29,14 +29,14 @@ impl Startup {
     /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
     pub async fn answer_clients(&self, listeners: &Listeners, security: &Security, quiet: Duration) -> Infallible {
         tokio::time::sleep(quiet).await;
-        let strangers = Strangers::default();
+        let handshakes = InboundHandshakes::default();
         loop {
             let Arrival {
                 mut stream,
                 address,
                 protocol,
             } = listeners.accept().await;
-            let Some(mut client) = strangers.admit(address) else {
+            let Some(mut client) = handshakes.admit(address) else {
                 continue;
             };
             let may_know = match &stream {
@@ -54,7 +54,7 @@ impl Startup {
                     Protocol::Memcached => line(&mut stream, format!("SERVER_ERROR {words}\r\n")).await,
                 }
             };
-            spawn_local(async move { client.in_place(answer).await });
+            spawn_local(async move { client.run_step(answer).await });
             // In a flood, a client would otherwise be replaced before it is answered.
             yield_now().await;
         }

@@ -31,16 +31,32 @@ const RENEWAL_SLOT_MS: u64 = 400;
 
 /// On what this node makes and takes connections at the moment.
 #[derive(Clone)]
-pub struct Terms {
+pub struct TransportPolicy {
     pub trust: Arc<PeerTrust>,
     pub takes_plain: bool,
 }
 
 /// What a link with TLS rests on.
-pub struct Proof {
+pub struct PeerCertificates {
     realm: Arc<Realm>,
     /// The other node's.
     chain: Vec<CertificateDer<'static>>,
+}
+
+/// A connection between nodes after the TLS handshake, if there was one.
+pub struct Transport {
+    pub stream: Stream,
+    /// `None` without TLS.
+    pub proof: Option<PeerCertificates>,
+}
+
+impl Transport {
+    pub fn plain(socket: TcpStream) -> Self {
+        Self {
+            stream: Stream::Tcp(socket),
+            proof: None,
+        }
+    }
 }
 
 /// One end does not trust the other. Unlike a broken connection, that is no reason to try plain
@@ -58,7 +74,7 @@ pub fn explain(error: anyhow::Error, realm: &Realm) -> anyhow::Error {
 }
 
 /// Makes the TLS handshake of a caller.
-pub async fn connect(socket: TcpStream, realm: &Arc<Realm>) -> anyhow::Result<(Stream, Option<Proof>)> {
+pub async fn connect(socket: TcpStream, realm: &Arc<Realm>) -> anyhow::Result<Transport> {
     let tls = TlsConnector::from(Arc::clone(&realm.client)).connect(realm.name.clone(), socket);
     let lack = if realm.is_of_tokens() {
         "a `token_file`"
@@ -72,7 +88,7 @@ pub async fn connect(socket: TcpStream, realm: &Arc<Realm>) -> anyhow::Result<(S
 }
 
 /// Tells TLS from plain text, and makes the handshake of the node that was called.
-pub async fn accept(mut socket: TcpStream, terms: &Terms) -> anyhow::Result<(Stream, Option<Proof>)> {
+pub async fn accept(mut socket: TcpStream, policy: &TransportPolicy) -> anyhow::Result<Transport> {
     let mut first = [0; 3];
     loop {
         let count = socket.peek(&mut first).await?;
@@ -83,9 +99,9 @@ pub async fn accept(mut socket: TcpStream, terms: &Terms) -> anyhow::Result<(Str
         sleep(PEEK_EVERY).await;
     }
     if begins_handshake(first) {
-        return accept_tls(socket, &terms.trust).await;
-    } else if terms.takes_plain {
-        return Ok((Stream::Tcp(socket), None));
+        return accept_tls(socket, &policy.trust).await;
+    } else if policy.takes_plain {
+        return Ok(Transport::plain(socket));
     }
     // The same words for everybody: they say nothing of this node, and no hello is read.
     let (words, mut frame) = (
@@ -101,7 +117,7 @@ pub async fn accept(mut socket: TcpStream, terms: &Terms) -> anyhow::Result<(Str
     bail!(Distrusted(why.into()))
 }
 
-async fn accept_tls(socket: TcpStream, trust: &PeerTrust) -> anyhow::Result<(Stream, Option<Proof>)> {
+async fn accept_tls(socket: TcpStream, trust: &PeerTrust) -> anyhow::Result<Transport> {
     let begun = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
     let name = begun.client_hello().server_name().unwrap_or_default().to_owned();
     let realm = ServerName::try_from(&*name).ok().and_then(|name| trust.named(&name));
@@ -116,15 +132,18 @@ async fn accept_tls(socket: TcpStream, trust: &PeerTrust) -> anyhow::Result<(Str
     Ok(proven(tls.map_err(|error| explain(error.into(), realm))?.into(), realm))
 }
 
-fn proven(tls: TlsStream<TcpStream>, realm: &Arc<Realm>) -> (Stream, Option<Proof>) {
+fn proven(tls: TlsStream<TcpStream>, realm: &Arc<Realm>) -> Transport {
     let chain = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let realm = Arc::clone(realm);
-    (Stream::of_tls(tls), Some(Proof { realm, chain }))
+    Transport {
+        stream: Stream::of_tls(tls),
+        proof: Some(PeerCertificates { realm, chain }),
+    }
 }
 
 impl Membership {
     /// Ends a link once this node no longer trusts what it rests on, or has a new certificate to show.
-    pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<Proof>) -> Infallible {
+    pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<PeerCertificates>) -> Infallible {
         if let Some(proof) = proof {
             let why = self.until_outdated(peer, &proof).await;
             tracing::info!(peer = peer.0, why, "a link is made anew");
@@ -133,8 +152,8 @@ impl Membership {
         std::future::pending().await
     }
 
-    async fn until_outdated(&self, peer: NodeId, proof: &Proof) -> &'static str {
-        let mut trusts = self.shell.common.security.peer_trusts();
+    async fn until_outdated(&self, peer: NodeId, proof: &PeerCertificates) -> &'static str {
+        let mut trusts = self.shell.shared.security.peer_trusts();
         loop {
             let realm = trusts.borrow_and_update().named(&proof.realm.name).cloned();
             let is_trusted =
@@ -142,9 +161,9 @@ impl Membership {
             let Some(realm) = realm.filter(is_trusted) else {
                 return "its token or certificate is no longer trusted";
             };
-            let (common, ring) = (&self.shell.common, self.shell.common.ring());
-            let ranks = [common.id, peer].map(|node| ring.members().iter().filter(|member| member.id < node).count());
-            let turn = sleep(until_slot(ranks, ring.members().len(), common.clock.now().wall.0));
+            let (shared, ring) = (&self.shell.shared, self.shell.shared.ring());
+            let ranks = [shared.id, peer].map(|node| ring.members().iter().filter(|member| member.id < node).count());
+            let turn = sleep(until_slot(ranks, ring.members().len(), shared.clock.now().wall.0));
             tokio::select! {
                 () = turn, if realm.own.cert != proof.realm.own.cert => return "this node has a new certificate",
                 // The sender lives as long as the node.

@@ -49,8 +49,8 @@ async fn order(shard: &Shard, order: Order, rights: &Rights) -> Reply {
 }
 
 async fn send(sending: &Sending) -> io::Result<Vec<Reply>> {
-    let patience = Duration::from_millis(sending.timeout_ms).min(SILENCE_MAX);
-    let mut stream = timeout(patience, TcpStream::connect((&*sending.host, sending.port))).await??;
+    let time_max = Duration::from_millis(sending.timeout_ms).min(SILENCE_MAX);
+    let mut stream = timeout(time_max, TcpStream::connect((&*sending.host, sending.port))).await??;
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.split();
     let (mut reader, mut lines) = (BufReader::new(reader), Vec::new());
@@ -60,11 +60,11 @@ async fn send(sending: &Sending) -> io::Result<Vec<Reply>> {
             let mut command = Vec::new();
             wire::write_command(&mut command, words);
             for piece in command.chunks(64 << 10) {
-                timeout(patience, writer.write_all(piece)).await??;
+                timeout(time_max, writer.write_all(piece)).await??;
             }
             let mut line = Vec::new();
             timeout(
-                patience,
+                time_max,
                 (&mut reader).take(LINE_BYTES_MAX).read_until(b'\n', &mut line),
             )
             .await??;

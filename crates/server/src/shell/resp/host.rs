@@ -47,16 +47,16 @@ impl<'a> RespHost<'a> {
 
     /// Commands were run for the connection as who it is now.
     pub fn note_served(&self) {
-        self.shard.common.security.note_served(self.client, &self.identity);
+        self.shard.shared.security.note_served(self.client, &self.identity);
     }
 
     fn identify(&mut self, identity: Identity) {
-        let common = &self.shard.common;
+        let shared = &self.shard.shared;
         match identity.rights {
-            Rights::Granted(_) => common.clients.users().insert(self.id, Arc::clone(&identity.user)),
-            Rights::Stranger | Rights::Open | Rights::Anonymous => common.clients.users().remove(&self.id),
+            Rights::Granted(_) => shared.clients.users().insert(self.id, Arc::clone(&identity.user)),
+            Rights::Stranger | Rights::Open | Rights::Anonymous => shared.clients.users().remove(&self.id),
         };
-        common.security.identify(self.client, identity);
+        shared.security.identify(self.client, identity);
         self.identity = self.client.caller.identity();
     }
 }
@@ -101,11 +101,11 @@ impl Host for RespHost<'_> {
     }
 
     fn hash_cursors(&self) -> Option<&HashCursors> {
-        Some(&self.shard.common.hash_cursors)
+        Some(&self.shard.shared.hash_cursors)
     }
 
     fn key_counts(&self) -> Option<&KeyCounts> {
-        Some(&self.shard.common.key_counts)
+        Some(&self.shard.shared.key_counts)
     }
 
     fn is_founded(&self, bucket: BucketId) -> bool {
@@ -117,11 +117,11 @@ impl Host for RespHost<'_> {
     }
 
     fn job_limits(&self) -> JobLimits {
-        Budget::of(self.shard.common.config.memory_max.0).job_limits(self.ring.cluster())
+        Budget::of(self.shard.shared.config.memory_max.0).job_limits(self.ring.cluster())
     }
 
     fn discovery(&self) -> Arc<Discovery> {
-        self.shard.common.discovery()
+        self.shard.shared.discovery()
     }
 
     fn catalog(&self) -> &Arc<Catalog> {
@@ -129,11 +129,11 @@ impl Host for RespHost<'_> {
     }
 
     fn seals(&self) -> &Seals {
-        &self.shard.common.seals
+        &self.shard.shared.seals
     }
 
     fn now(&self) -> Wall {
-        self.shard.common.agreed_wall(self.shard.now())
+        self.shard.shared.agreed_wall(self.shard.now())
     }
 
     fn facts(&self) -> ServerFacts {
@@ -142,9 +142,9 @@ impl Host for RespHost<'_> {
 
     fn has_run(&mut self, scope: &Scope) {
         let took_ms = self.now().0.saturating_sub(scope.since.0);
-        let slow_ms = self.shard.common.config.slow_ms;
+        let slow_ms = self.shard.shared.config.slow_ms;
         if slow_ms > 0 && took_ms >= slow_ms {
-            slow_requests::note_in_parts(&self.shard.common, scope, self.client.address(), took_ms);
+            slow_requests::note_in_parts(&self.shard.shared, scope, self.client.address(), took_ms);
         }
     }
 
@@ -154,7 +154,7 @@ impl Host for RespHost<'_> {
 
     fn on_name(&mut self, id: u64, name: &str) {
         let address = self.client.address().to_string();
-        self.shard.common.clients.add_redis(id, address, name.to_owned());
+        self.shard.shared.clients.add_redis(id, address, name.to_owned());
     }
 
     fn identity(&self) -> &Identity {
@@ -164,7 +164,7 @@ impl Host for RespHost<'_> {
     fn authenticate(&mut self, user: Option<&[u8]>, key: &[u8]) -> bool {
         let known = self
             .shard
-            .common
+            .shared
             .security
             .authenticate(self.client, user, key, || "AUTH".into());
         let is_known = known.is_some();
@@ -177,11 +177,11 @@ impl Host for RespHost<'_> {
     }
 
     fn forget_identity(&mut self) {
-        self.identify(self.shard.common.security.keyless.clone());
+        self.identify(self.shard.shared.security.keyless.clone());
     }
 
     fn on_denied(&mut self, command: &'static str, denied: &Denied) {
-        let (audit, address) = (&self.shard.common.security.audit, self.client.address());
+        let (audit, address) = (&self.shard.shared.security.audit, self.client.address());
         audit.refused(
             Refusal::of(denied),
             &self.identity,
@@ -192,14 +192,14 @@ impl Host for RespHost<'_> {
     }
 
     fn audit(&mut self, command: &'static str, bucket: &str) {
-        if self.shard.common.security.is_secured() {
+        if self.shard.shared.security.is_secured() {
             let action = format!("{command} {bucket}");
             audit::write(&self.identity, self.client.address(), action.trim_end(), "allowed");
         }
     }
 
     fn user_of(&self, client: u64) -> Option<Arc<str>> {
-        self.shard.common.clients.users().get(&client).cloned()
+        self.shard.shared.clients.users().get(&client).cloned()
     }
 
     fn random(&mut self) -> u64 {

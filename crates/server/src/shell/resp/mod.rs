@@ -20,8 +20,8 @@ use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket, Total};
 
 use crate::shell::clients::timeouts::KEEPALIVE_TIME;
 use crate::shell::clients::{
-    Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
-    operations_of_messages,
+    Client, Ending, LEAD_BYTES_MAX, MEMORY_RETRIES_MAX, MEMORY_RETRY_AFTER, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State,
+    Wait, operations_of_messages,
 };
 use crate::shell::net::ports::Protocol;
 use crate::shell::net::stream::Stream;
@@ -52,7 +52,7 @@ const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
 /// Serves a Redis client until its connection ends.
 pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Client>, protocol: Protocol) {
     let address = client.address();
-    let (clients, security) = (&shard.common.clients, &shard.common.security);
+    let (clients, security) = (&shard.shared.clients, &shard.shared.security);
     if security.lacks_tls(client) {
         let why = "this node takes only TLS from other machines: use rediss:// or --tls on the same port, with the \
             certificate that `torc tls ca` prints. If you have sent a key, replace it";
@@ -71,12 +71,12 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
     {
         tracing::debug!(%error, "cannot set SO_KEEPALIVE");
     }
-    let mut connection = Connection::among(Arc::clone(&clients.shared), id, address.to_string());
+    let mut connection = Connection::among(Arc::clone(&clients.resp), id, address.to_string());
     if protocol == Protocol::Memcached {
-        connection = connection.speaking_memcached(&shard.common.config.memcached.bucket);
+        connection = connection.speaking_memcached(&shard.shared.config.memcached.bucket);
     }
     std::future::poll_fn(|context| Poll::Ready(context.waker()).map(|waker| connection.wake_with(waker))).await;
-    let mut talk = Talk {
+    let mut session = RespSession {
         connection,
         id,
         stream,
@@ -85,7 +85,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
         read_bytes: READ_BYTES_MIN,
         kept_bytes: 0,
         is_stalled: false,
-        looks: 0,
+        memory_retries: 0,
         pipelined: 0,
         queued: Wait::default(),
         delivery: Wait::default(),
@@ -95,18 +95,18 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
         client: Rc::clone(client),
         shard: Rc::clone(shard),
     };
-    let ended = std::future::poll_fn(|context| client.turn(context, |context| talk.turn(context))).await;
+    let ended = std::future::poll_fn(|context| client.turn(context, |context| session.turn(context))).await;
     shard.abandon(client);
     match ended {
-        Ok(()) if talk.connection.is_closing() || talk.connection.is_refusing() || talk.has_unread() => {
-            linger(&mut talk.stream).await;
+        Ok(()) if session.connection.is_closing() || session.connection.is_refusing() || session.has_unread() => {
+            linger(&mut session.stream).await;
         }
         // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly
         // end.
-        Ok(()) => drop(tokio::time::timeout(LINGER_TIME_MAX, talk.stream.shutdown()).await),
+        Ok(()) => drop(tokio::time::timeout(LINGER_TIME_MAX, session.stream.shutdown()).await),
         Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
     }
-    if talk.connection.speaks_http() {
+    if session.connection.speaks_http() {
         tracing::warn!(%address, "a client of the Redis port spoke HTTP, as a web page does that attacks it; nothing \
             was run");
     }
@@ -137,7 +137,7 @@ async fn linger(stream: &mut Stream) {
     drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
 }
 
-struct Talk {
+struct RespSession {
     connection: Connection,
     id: u64,
     stream: Stream,
@@ -150,7 +150,7 @@ struct Talk {
     /// The connection left bytes in `input` because too much of it was in flight.
     is_stalled: bool,
     /// How often it has retried for memory in vain.
-    looks: u32,
+    memory_retries: u32,
     /// The operations that the last read began. The next read may bring as many.
     pipelined: usize,
     /// Its wait among the pipelines.
@@ -167,7 +167,7 @@ struct Talk {
     shard: Rc<Shard>,
 }
 
-impl Talk {
+impl RespSession {
     /// Runs one turn, and updates the connection's state.
     fn turn(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         self.shard.follow_keys();
@@ -186,7 +186,7 @@ impl Talk {
                 .close("ERR the command took too long to arrive (limits.transfer_seconds_max)");
         }
         self.connection.may_hold(self.client.may_hold());
-        let polled = self.talk(context);
+        let polled = self.advance(context);
         if !self.delivery.is_in_line() {
             self.granted = 0;
         }
@@ -202,7 +202,7 @@ impl Talk {
         }
         self.give_back_buffers();
         for _ in 0..self.connection.take_over_budget() {
-            self.shard.common.clients.memory_budget.refuse();
+            self.shard.shared.clients.memory_budget.refuse();
         }
         let filled = self.input.len() + self.connection.output().len();
         self.client.holds(self.held() + self.kept_bytes.saturating_sub(filled));
@@ -225,7 +225,7 @@ impl Talk {
     }
 
     /// Answers, writes and reads for as long as there is something to do.
-    fn talk(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+    fn advance(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         for round in 0..ROUNDS_MAX {
             if round > 0 && self.connection.must_pause() {
                 break;
@@ -248,7 +248,7 @@ impl Talk {
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
             }
             if is_unsent {
-                let limit = self.shard.common.config.limits.output_bytes_max;
+                let limit = self.shard.shared.config.limits.output_bytes_max;
                 if limit.0 > 0 && self.connection.output().len() as u64 > limit.0 {
                     tracing::warn!(address = %self.client.address(), %limit,
                         "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
@@ -290,19 +290,19 @@ impl Talk {
                 if self.connection.in_flight() > 0 {
                     return Poll::Pending;
                 }
-                if self.looks < LOOKS_MAX {
-                    self.looks += 1;
-                    self.client.wake_after(LOOK_AGAIN_AFTER);
+                if self.memory_retries < MEMORY_RETRIES_MAX {
+                    self.memory_retries += 1;
+                    self.client.wake_after(MEMORY_RETRY_AFTER);
                     return Poll::Pending;
                 }
-                self.looks = 0;
+                self.memory_retries = 0;
                 // All that it holds is a partial command, and others may be waiting for that memory in turn.
-                self.shard.common.clients.memory_budget.refuse();
+                self.shard.shared.clients.memory_budget.refuse();
                 self.connection.refuse_begun(&self.input);
                 self.receive();
                 continue;
             }
-            self.looks = 0;
+            self.memory_retries = 0;
             if self.client.has_last_command.get() {
                 ready!(self.poll_last_pipeline(context));
             }
@@ -332,7 +332,7 @@ impl Talk {
         if self.kept_bytes == 0 || self.input.len() > OWN_BYTES || !self.connection.output().is_empty() {
             return;
         }
-        let is_short = || self.shard.common.clients.memory_budget.is_short();
+        let is_short = || self.shard.shared.clients.memory_budget.is_short();
         if self.kept_bytes > KEPT_BYTES_MAX || self.client.is_silent() || is_short() {
             self.input = BytesMut::from(&self.input[..]);
             *self.connection.output() = BytesMut::new();
@@ -399,9 +399,9 @@ impl Talk {
                 Poll::Ready(count) => {
                     output.advance(count);
                     self.shard
-                        .common
-                        .clients
                         .shared
+                        .clients
+                        .resp
                         .statistics
                         .add(Total::OutputBytes, count as u64);
                     self.client.has_read(count);
@@ -456,7 +456,7 @@ impl Talk {
                 let shard = Rc::clone(&self.shard);
                 self.delivery.begin(async move {
                     let line = if bytes > SHORT_INBOX_BYTES {
-                        &shard.common.clients.behind[shard.number]
+                        &shard.shared.clients.behind[shard.number]
                     } else {
                         &shard.deliveries
                     };
@@ -464,7 +464,7 @@ impl Talk {
                 });
             } else if *self.connection.lead_bytes() >= LEAD_BYTES_MAX {
                 *self.connection.lead_bytes() = 0;
-                let clients = Arc::clone(&self.shard.common.clients);
+                let clients = Arc::clone(&self.shard.shared.clients);
                 self.delivery.begin(async move { clients.let_subscribers_pass().await });
             } else {
                 return Poll::Ready(());
@@ -491,9 +491,9 @@ impl Talk {
         }
         if count > 0 {
             self.shard
-                .common
-                .clients
                 .shared
+                .clients
+                .resp
                 .statistics
                 .add(Total::InputBytes, count as u64);
             self.shard.begin_turn();
@@ -514,7 +514,7 @@ impl Talk {
         self.is_stalled = !self.connection.wants_input();
         // A transaction is sent like one command, whose time does not begin anew with each part.
         if self.input.len() < before && self.connection.queued_bytes() <= OWN_BYTES {
-            self.client.get_on();
+            self.client.restart_timeout();
         }
     }
 }

@@ -13,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::AsyncReadExt;
 
 use crate::shell::clients::Ending;
-use crate::shell::resp::{READ_BYTES_MAX, Talk};
+use crate::shell::resp::{READ_BYTES_MAX, RespSession};
 
 /// A client that reads while it sends takes something within this time. Its own pace then bounds what the node holds.
 const READ_AHEAD_AFTER: Duration = Duration::from_millis(50);
@@ -46,7 +46,7 @@ impl ReadAhead {
     }
 }
 
-impl Talk {
+impl RespSession {
     /// Reads ahead while the socket takes no more replies. Ready if the connection made progress.
     pub(super) fn poll_read_ahead(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         if self.connection.is_subscribed() || self.client.ending() != Ending::Never {
@@ -75,9 +75,9 @@ impl Talk {
         (self.ahead.bytes, self.ahead.full_since) = (self.ahead.bytes + count, None);
         self.client.has_read(count);
         self.shard
-            .common
-            .clients
             .shared
+            .clients
+            .resp
             .statistics
             .add(torc_frontends::resp::Total::InputBytes, count as u64);
         Poll::Ready(Ok(()))
@@ -126,7 +126,7 @@ impl Talk {
             bytes_max,
             "the rest of a pipeline is refused: the client reads no replies, and there is no memory for more"
         );
-        self.shard.common.clients.memory_budget.refuse();
+        self.shard.shared.clients.memory_budget.refuse();
         self.connection.refuse_rest(bytes_max);
         self.receive();
         Poll::Ready(())

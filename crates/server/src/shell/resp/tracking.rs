@@ -16,15 +16,15 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// Follows each group while its bucket has tracking clients, for ever.
 pub async fn follow_changes(shard: Rc<Shard>) {
     loop {
-        let source = std::future::poll_fn(|context| shard.common.clients.shared.tracker.poll_begun(context)).await;
+        let source = std::future::poll_fn(|context| shard.shared.clients.resp.tracker.poll_begun(context)).await;
         tokio::task::spawn_local(follow(Rc::clone(&shard), source));
     }
 }
 
 async fn follow(shard: Rc<Shard>, source: Source) {
-    let (clients, address) = (&shard.common.clients, SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
+    let (clients, address) = (&shard.shared.clients, SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
     let (tracker, client) = (
-        &clients.shared.tracker,
+        &clients.resp.tracker,
         Rc::new(Client::new(Arc::clone(clients), address)),
     );
     while let Some(call) = tracker.next_call(source) {

@@ -59,7 +59,7 @@ pub struct Audit {
 }
 
 /// An action that has begun. Its line is written when this is dropped, even if the client has hung up.
-pub struct Begun<'a> {
+pub struct AuditedAction<'a> {
     who: &'a Identity,
     address: SocketAddr,
     pub action: String,
@@ -92,7 +92,7 @@ impl Audit {
     }
 }
 
-impl<'a> Begun<'a> {
+impl<'a> AuditedAction<'a> {
     pub fn new(who: &'a Identity, address: SocketAddr, action: String) -> Self {
         let status = None;
         Self {
@@ -104,7 +104,7 @@ impl<'a> Begun<'a> {
     }
 }
 
-impl Drop for Begun<'_> {
+impl Drop for AuditedAction<'_> {
     fn drop(&mut self) {
         let outcome = self.status.map_or("unknown".into(), |status| status.to_string());
         write(self.who, self.address, &self.action, &outcome);

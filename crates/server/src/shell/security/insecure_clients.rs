@@ -12,17 +12,23 @@ use crate::shell::security::lock;
 /// Beyond this, the kind of client that left longest ago is forgotten.
 const KINDS_MAX: usize = 256;
 
-/// A user or none, an address, and whether it uses TLS.
-pub type Kind = (Option<Arc<str>>, IpAddr, bool);
+/// What the connections that are listed together have in common.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Kind {
+    /// `None` without a key.
+    pub user: Option<Arc<str>>,
+    pub host: IpAddr,
+    pub is_tls: bool,
+}
 
 #[derive(Debug, Default)]
-pub struct Lacking(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
+pub struct InsecureClients(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
 
 /// Held by each connection of a kind, and so counts them. Dropping it notes the time.
 #[derive(Debug)]
 pub struct Connected(Arc<Mutex<Instant>>);
 
-impl Lacking {
+impl InsecureClients {
     /// `None` if there are too many kinds, and all of them are connected.
     pub fn note(&self, kind: Kind) -> Option<Connected> {
         let mut kinds = lock(&self.0);
@@ -38,12 +44,12 @@ impl Lacking {
     }
 
     pub fn list(&self) -> Vec<api::Lacking> {
-        let row = |((user, host, tls), left): (&Kind, &Arc<Mutex<Instant>>)| {
+        let row = |(Kind { user, host, is_tls }, left): (&Kind, &Arc<Mutex<Instant>>)| {
             let connections = Arc::strong_count(left) - 1;
             api::Lacking {
                 user: user.as_deref().map(str::to_owned),
                 host: host.to_string(),
-                tls: *tls,
+                tls: *is_tls,
                 connections,
                 idle_seconds: if connections > 0 {
                     0

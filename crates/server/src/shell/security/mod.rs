@@ -22,20 +22,20 @@ use torc_host::security::files::{Files, PeerTrust};
 
 use audit::Audit;
 use handshakes::Handshakes;
-use insecure_clients::Lacking;
-use unauthenticated::Strangers;
+use insecure_clients::InsecureClients;
+use unauthenticated::UnauthenticatedClients;
 
 #[derive(Debug)]
 pub struct Security {
     /// Who a client is until it shows a key.
     pub keyless: Identity,
     pub audit: Audit,
-    pub lacking: Lacking,
+    pub insecure_clients: InsecureClients,
     config: Config,
     peers: watch::Sender<Arc<PeerTrust>>,
     keyring: watch::Sender<Arc<Keyring>>,
     sources: Mutex<Sources>,
-    pub strangers: Arc<Strangers>,
+    pub unauthenticated: Arc<UnauthenticatedClients>,
     /// `None` at an unsecured node.
     handshakes: Option<Handshakes>,
     /// How many clients have refused the certificate since one has accepted it.
@@ -72,22 +72,22 @@ impl Security {
         let security = Arc::new(Self {
             keyless: Identity::keyless(rights),
             audit: Audit::default(),
-            lacking: Lacking::default(),
+            insecure_clients: InsecureClients::default(),
             config: config.clone(),
             peers: watch::Sender::default(),
             keyring: watch::Sender::default(),
             sources: Mutex::default(),
-            strangers: Arc::default(),
+            unauthenticated: Arc::default(),
             handshakes: config.is_secured().then(Handshakes::start).transpose()?,
             refusals_in_a_row: AtomicU64::new(0),
         });
         if config.is_secured() {
-            let errors = security.take(Files::read(config, &PeerTrust::default()));
+            let errors = security.apply_files(Files::read(config, &PeerTrust::default()));
             anyhow::ensure!(errors.is_empty(), "{}", errors.join("\n"));
             Files::warnings(config)
                 .iter()
                 .for_each(|warning| tracing::warn!("{warning}"));
-            tokio::task::spawn_local(Arc::clone(&security).keep_reading());
+            tokio::task::spawn_local(Arc::clone(&security).keep_reloading());
         }
         Ok(security)
     }

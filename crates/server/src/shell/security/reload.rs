@@ -9,17 +9,17 @@ use torc_host::security::files::Files;
 use crate::shell::security::{Security, lock};
 
 /// How often the files are read again.
-const READ_EVERY: Duration = Duration::from_secs(10);
+const RELOAD_EVERY: Duration = Duration::from_secs(10);
 
 impl Security {
-    pub(super) async fn keep_reading(self: Arc<Self>) {
+    pub(super) async fn keep_reloading(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(READ_EVERY).await;
+            tokio::time::sleep(RELOAD_EVERY).await;
             let security = Arc::clone(&self);
             // A file may lie on a network's disk.
             let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
             let Ok(files) = read.await else { return };
-            let errors = self.take(files);
+            let errors = self.apply_files(files);
             let told = std::mem::replace(&mut lock(&self.sources).errors, errors.clone());
             for error in errors.iter().filter(|error| !told.contains(*error)) {
                 tracing::error!(error, "a file can't be used: what it held before stays in force");
@@ -28,7 +28,7 @@ impl Security {
     }
 
     /// Puts into force what could be read, and gives the errors of the rest.
-    pub(super) fn take(&self, files: Files) -> Vec<String> {
+    pub(super) fn apply_files(&self, files: Files) -> Vec<String> {
         if !self.peer_trust().is_like(&files.peers) {
             let tokens = files.peers.fingerprints.join(", ");
             tracing::info!(tokens, "links between nodes are encrypted; the first token issues");

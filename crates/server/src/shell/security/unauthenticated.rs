@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use crate::shell::security::lock;
 
 #[derive(Debug, Default)]
-pub struct Strangers(Mutex<Seats>);
+pub struct UnauthenticatedClients(Mutex<Seats>);
 
 #[derive(Debug, Default)]
 struct Seats {
@@ -23,14 +23,14 @@ struct Seats {
 
 /// One connection's place. Dropping it frees the place.
 pub struct Seat {
-    strangers: Arc<Strangers>,
+    clients: Arc<UnauthenticatedClients>,
     address: IpAddr,
     number: u64,
     /// Ends when a newer connection needs the place.
     pub replaced: oneshot::Receiver<Infallible>,
 }
 
-impl Strangers {
+impl UnauthenticatedClients {
     pub fn seat(self: &Arc<Self>, address: IpAddr, seats_max: usize) -> Seat {
         let mut seats = lock(&self.0);
         if seats.count >= seats_max {
@@ -45,7 +45,7 @@ impl Strangers {
         (seats.next, seats.count) = (number + 1, seats.count + 1);
         seats.taken.entry(address).or_default().insert(number, stays);
         Seat {
-            strangers: Arc::clone(self),
+            clients: Arc::clone(self),
             address,
             number,
             replaced,
@@ -71,7 +71,7 @@ impl Seats {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        lock(&self.strangers.0).free(self.address, self.number);
+        lock(&self.unauthenticated.0).free(self.address, self.number);
     }
 }
 
@@ -83,16 +83,16 @@ mod tests {
 
     #[test]
     fn a_flood_replaces_its_own_oldest_connections() {
-        let strangers = Arc::<Strangers>::default();
-        let mut seats = [1, 2, 2, 2, 2, 3].map(|host| strangers.seat([10, 0, 0, host].into(), 4));
+        let clients = Arc::<UnauthenticatedClients>::default();
+        let mut seats = [1, 2, 2, 2, 2, 3].map(|host| clients.seat([10, 0, 0, host].into(), 4));
         let replaced = seats
             .each_mut()
             .map(|seat| seat.replaced.try_recv() == Err(TryRecvError::Closed));
         assert_eq!(
-            (replaced, strangers.count()),
+            (replaced, clients.count()),
             ([false, true, true, false, false, false], 4)
         );
         drop(seats);
-        assert_eq!(strangers.count(), 0);
+        assert_eq!(clients.count(), 0);
     }
 }

@@ -15,21 +15,26 @@ use torc_core::model::command::Command;
 use torc_frontends::http::{HttpReply, NodeRequest};
 
 use crate::shell::engine::bursts::TURN_INPUTS_MAX;
-use crate::shell::engine::returns::{Returns, Told};
-use crate::shell::engine::waiters::{Slots, Waiter, may_block};
+use crate::shell::engine::returns::{Returns, SlotOutcome};
+use crate::shell::engine::waiters::{Slab, Waiter, may_block};
 use crate::shell::node_api;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 use crate::shell::state::Shell;
-use crate::shell::system::queues::{Handover, Turn};
+use crate::shell::system::queues::{BatchQueue, TurnBatch};
 
 /// Most bytes of published messages on their way from all shards to the node's thread. Publishers don't wait for it.
 const PUBLISHED_BYTES_MAX: usize = 16 << 20;
 
 /// What a shard asks of the node's thread.
 #[derive(Debug)]
-enum Ask {
+enum ShardRequest {
     /// Since when it waits, and for which client; the outcome goes back to this slot.
-    Command(u32, Command, Time, SocketAddr),
+    Command {
+        slot: u32,
+        command: Command,
+        since: Time,
+        client: SocketAddr,
+    },
     /// Nobody waits for the blocking command of this slot any more.
     Abandon(u32),
     /// A channel and a message for the other nodes.
@@ -41,8 +46,8 @@ enum Ask {
 /// What both ends share.
 #[derive(Debug, Default)]
 pub struct Channel {
-    asked: Handover<Ask>,
-    told: Handover<Told>,
+    requests: BatchQueue<ShardRequest>,
+    outcomes: BatchQueue<SlotOutcome>,
     /// Commands asked and not yet answered.
     in_flight: AtomicUsize,
 }
@@ -56,28 +61,28 @@ impl Channel {
 
 /// The shard's end.
 #[derive(Debug)]
-pub struct Near {
+pub struct ShardEnd {
     channel: Arc<Channel>,
-    common: Arc<Common>,
+    shared: Arc<SharedState>,
     now: Cell<Now>,
-    waiters: RefCell<Slots<Waiter>>,
-    asks: Turn<Ask>,
+    waiters: RefCell<Slab<Waiter>>,
+    asks: TurnBatch<ShardRequest>,
 }
 
-impl Near {
-    pub fn new(channel: Arc<Channel>, common: Arc<Common>) -> Self {
+impl ShardEnd {
+    pub fn new(channel: Arc<Channel>, shared: Arc<SharedState>) -> Self {
         Self {
             channel,
-            now: Cell::new(common.clock.now()),
-            common,
+            now: Cell::new(shared.clock.now()),
+            shared,
             waiters: RefCell::default(),
-            asks: Turn::default(),
+            asks: TurnBatch::default(),
         }
     }
 
     /// Reads the clocks: at the start of every turn.
     pub fn begin_turn(&self) {
-        self.now.set(self.common.clock.now());
+        self.now.set(self.shared.clock.now());
     }
 
     /// The clocks of this turn.
@@ -93,21 +98,27 @@ impl Near {
             waiter.blocks_as(self.waiters.borrow().next_number());
         }
         let slot = self.waiters.borrow_mut().insert(waiter);
-        self.asks.push(Ask::Command(slot, command, self.now().time, client));
+        let since = self.now().time;
+        self.asks.push(ShardRequest::Command {
+            slot,
+            command,
+            since,
+            client,
+        });
     }
 
     /// Ends the wait of the blocking command in this slot.
     pub fn abandon(&self, slot: u32) {
-        self.asks.push(Ask::Abandon(slot));
+        self.asks.push(ShardRequest::Abandon(slot));
     }
 
     /// Passes a message on to the other nodes. False if too many wait.
     pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
-        let waiting = &self.common.published_bytes;
+        let waiting = &self.shared.published_bytes;
         let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
         if has_room {
             waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
-            self.asks.push(Ask::Publish(channel, message));
+            self.asks.push(ShardRequest::Publish(channel, message));
         }
         has_room
     }
@@ -115,23 +126,23 @@ impl Near {
     /// Asks for a document; `None` if the node is gone.
     pub async fn document(&self, request: NodeRequest, method: Method, rights: Rights) -> Option<HttpReply> {
         let (sender, receiver) = oneshot::channel();
-        self.asks.push(Ask::Document(request, method, rights, sender));
+        self.asks.push(ShardRequest::Document(request, method, rights, sender));
         receiver.await.ok()
     }
 
     /// Hands over what was asked in each turn, for ever.
     pub async fn hand_over(self: Rc<Self>) {
-        self.asks.hand_over(&self.channel.asked).await;
+        self.asks.hand_over(&self.channel.requests).await;
     }
 
     /// Gives each outcome to whoever waits for it, for ever.
     pub async fn deliver(self: Rc<Self>) {
-        let mut told = Vec::new();
+        let mut outcomes = Vec::new();
         loop {
-            self.channel.told.take(&mut told).await;
+            self.channel.outcomes.take(&mut outcomes).await;
             self.begin_turn();
-            let count = told.len();
-            for Told { slot, outcome, share } in told.drain(..) {
+            let count = outcomes.len();
+            for SlotOutcome { slot, outcome, share } in outcomes.drain(..) {
                 let waiter = self.waiters.borrow_mut().take(slot);
                 match waiter {
                     Some(waiter) => waiter.answer(outcome),
@@ -147,14 +158,14 @@ impl Near {
 
 /// Passes the outcomes of each turn of the node's thread to the shard, for ever.
 pub async fn return_outcomes(returns: Rc<Returns>, channel: Arc<Channel>) {
-    returns.hand_over(&channel.told).await;
+    returns.hand_over(&channel.outcomes).await;
 }
 
 /// The node's end: runs what is asked, for ever.
 pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>) {
     let mut asks = Vec::new();
     loop {
-        channel.asked.take(&mut asks).await;
+        channel.requests.take(&mut asks).await;
         shell.engine.borrow_mut().begin_turn();
         for (count, ask) in asks.drain(..).enumerate() {
             if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
@@ -162,23 +173,29 @@ pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>
                 shell.engine.borrow_mut().begin_turn();
             }
             match ask {
-                Ask::Command(slot, command, since, client) => {
-                    let waiter = Waiter::Shard(Rc::clone(&returns), slot, client);
+                ShardRequest::Command {
+                    slot,
+                    command,
+                    since,
+                    client,
+                } => {
+                    let returns = Rc::clone(&returns);
+                    let waiter = Waiter::Shard { returns, slot, client };
                     shell.engine.borrow_mut().answer_or_request(command, waiter, since);
                 }
-                Ask::Abandon(slot) => {
+                ShardRequest::Abandon(slot) => {
                     if let Some(number) = returns.take_blocked(slot) {
                         shell.engine.borrow_mut().abandon(number);
                     }
                 }
-                Ask::Publish(name, message) => {
+                ShardRequest::Publish(name, message) => {
                     shell
-                        .common
+                        .shared
                         .published_bytes
                         .fetch_sub(weight(&name, &message), Ordering::Relaxed);
                     shell.engine.borrow_mut().publish(name, message);
                 }
-                Ask::Document(request, method, rights, sender) => {
+                ShardRequest::Document(request, method, rights, sender) => {
                     tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, rights, sender));
                 }
             }
@@ -188,7 +205,7 @@ pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>
 }
 
 fn weight(channel: &[u8], message: &[u8]) -> usize {
-    size_of::<Ask>() + channel.len() + message.len()
+    size_of::<ShardRequest>() + channel.len() + message.len()
 }
 
 /// Writes a document, unless the client hangs up first.

@@ -30,27 +30,27 @@ use crate::shell::clients::{Client, ROUND, Turns, timeouts};
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::node_api;
 use crate::shell::security::audit;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 use crate::shell::state::Shell;
 use crate::shell::system::process;
-use channel::Near;
+use channel::ShardEnd;
 use watch_hub::Hubs;
 
 /// How long a node that ceases to serve waits for a busy client's last command.
 const LAST_COMMAND_TIME: Duration = Duration::from_millis(500);
 
 /// How a shard reaches the core.
-pub enum Way {
+pub enum CoreRoute {
     /// The core runs on this thread.
-    Here(Rc<Shell>),
+    Local(Rc<Shell>),
     /// It runs on the node's thread.
-    Across(Rc<Near>),
+    Remote(Rc<ShardEnd>),
 }
 
 /// A thread's share of a node's clients.
 pub struct Shard {
     /// What all threads of the node share.
-    pub common: Arc<Common>,
+    pub shared: Arc<SharedState>,
     /// Its pipelines that wait for their turn.
     pub pipelines: Turns,
     /// Its subscribers that wait for their turn and are not behind.
@@ -58,7 +58,7 @@ pub struct Shard {
     pub hubs: Hubs,
     /// Which of the node's shards it is.
     pub number: usize,
-    way: Way,
+    route: CoreRoute,
     /// The last ring that it saw, and the subscription to the next.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
     keyrings: RefCell<watch::Receiver<Arc<Keyring>>>,
@@ -68,17 +68,17 @@ pub struct Shard {
 }
 
 impl Shard {
-    pub fn new(common: Arc<Common>, number: usize, way: Way, seed: u64) -> Self {
-        let rings = common.rings();
+    pub fn new(shared: Arc<SharedState>, number: usize, route: CoreRoute, seed: u64) -> Self {
+        let rings = shared.rings();
         Self {
-            ring: RefCell::new((common.ring(), rings)),
-            keyrings: RefCell::new(common.security.keyrings()),
-            common,
+            ring: RefCell::new((shared.ring(), rings)),
+            keyrings: RefCell::new(shared.security.keyrings()),
+            shared,
             pipelines: Turns::default(),
             deliveries: Turns::default(),
             hubs: Hubs::default(),
             number,
-            way,
+            route,
             random: RefCell::new(Random::new(seed)),
             clients: RefCell::default(),
         }
@@ -86,18 +86,18 @@ impl Shard {
 
     /// Reads the clocks: at the start of every turn.
     pub fn begin_turn(&self) -> Now {
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow_mut().begin_turn(),
-            Way::Across(near) => near.begin_turn(),
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow_mut().begin_turn(),
+            CoreRoute::Remote(end) => end.begin_turn(),
         }
         self.now()
     }
 
     /// The clocks of this turn.
     pub fn now(&self) -> Now {
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow().now(),
-            Way::Across(near) => near.now(),
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow().now(),
+            CoreRoute::Remote(end) => end.now(),
         }
     }
 
@@ -117,38 +117,38 @@ impl Shard {
 
     /// Starts a client's command. The answer goes to `waiter`, perhaps before this returns.
     pub fn request(&self, command: Command, waiter: Waiter) {
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow_mut().request(command, waiter),
-            Way::Across(near) => near.request(command, waiter),
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow_mut().request(command, waiter),
+            CoreRoute::Remote(end) => end.request(command, waiter),
         }
     }
 
     /// Ends the wait of the client's blocking command, if it has one. The outcome comes soon.
     pub fn abandon(&self, client: &Client) {
         let Some(number) = client.blocked.take() else { return };
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow_mut().abandon(number),
-            Way::Across(near) => near.abandon(number),
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow_mut().abandon(number),
+            CoreRoute::Remote(end) => end.abandon(number),
         }
     }
 
     /// Passes a message to the other nodes. False if the queue is full.
     pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
-        match &self.way {
-            Way::Here(shell) => {
+        match &self.route {
+            CoreRoute::Local(shell) => {
                 shell.engine.borrow_mut().publish(channel, message);
                 true
             }
-            Way::Across(near) => near.publish(channel, message),
+            CoreRoute::Remote(end) => end.publish(channel, message),
         }
     }
 
     /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a
     /// [`Self::request`].
     pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow_mut().answer_now(command),
-            Way::Across(_) => None,
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow_mut().answer_now(command),
+            CoreRoute::Remote(_) => None,
         }
     }
 
@@ -161,15 +161,15 @@ impl Shard {
         options: &Options,
         show: &mut dyn FnMut(Option<&Bytes>),
     ) -> bool {
-        match &self.way {
-            Way::Here(shell) => shell.engine.borrow_mut().show_now(bucket, key, options, show),
-            Way::Across(_) => false,
+        match &self.route {
+            CoreRoute::Local(shell) => shell.engine.borrow_mut().show_now(bucket, key, options, show),
+            CoreRoute::Remote(_) => false,
         }
     }
 
     /// Prefetches keys that the next commands will probably name. That helps only on the thread that holds the records.
     pub fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
-        if let Way::Here(shell) = &self.way {
+        if let CoreRoute::Local(shell) = &self.route {
             let engine = shell.engine.borrow();
             engine.node().look_ahead(bucket, keys, engine.store());
         }
@@ -177,11 +177,11 @@ impl Shard {
 
     /// Answers an admin or status request.
     pub async fn document(&self, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
-        match &self.way {
-            Way::Here(shell) => node_api::answer(shell, request, method, rights).await,
-            Way::Across(near) => {
+        match &self.route {
+            CoreRoute::Local(shell) => node_api::answer(shell, request, method, rights).await,
+            CoreRoute::Remote(end) => {
                 let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
-                near.document(request, method.clone(), rights.clone())
+                end.document(request, method.clone(), rights.clone())
                     .await
                     .unwrap_or_else(gone)
             }
@@ -190,37 +190,37 @@ impl Shard {
 
     /// What INFO, CONFIG GET and CLIENT LIST say.
     pub fn facts(&self) -> ServerFacts {
-        if let Way::Here(shell) = &self.way {
+        if let CoreRoute::Local(shell) = &self.route {
             shell.publish();
             shell.publish_store();
         }
-        let common = &self.common;
+        let shared = &self.shared;
         ServerFacts {
             version: env!("CARGO_PKG_VERSION").into(),
-            node: common.config.name.clone(),
+            node: shared.config.name.clone(),
             process_id: std::process::id(),
-            host: common.config.host.clone(),
-            idle_seconds_max: common.config.limits.idle_seconds_max,
+            host: shared.config.host.clone(),
+            idle_seconds_max: shared.config.limits.idle_seconds_max,
             keepalive_seconds: timeouts::KEEPALIVE_TIME.as_secs(),
-            port: common.config.base_port + RESP_PORT,
-            uptime_seconds: common.started.elapsed().as_secs(),
-            run_id: common.clients.run_id.clone(),
+            port: shared.config.base_port + RESP_PORT,
+            uptime_seconds: shared.started.elapsed().as_secs(),
+            run_id: shared.clients.run_id.clone(),
             used_memory_bytes: process::resident_bytes(),
             peak_memory_bytes: process::peak_resident_bytes(),
-            connections_max: common.clients.max(),
-            memory_bytes_max: common.config.memory_max.0,
-            expired_keys: common.expired_keys.load(Ordering::Relaxed),
-            evicted_keys: common.evicted_keys.load(Ordering::Relaxed),
-            connections: common.clients.counts().0,
-            clients: common.clients.redis(),
-            blocked_clients: common.clients.blocked.load(Ordering::Relaxed),
-            disk_bytes: common.disk_bytes.load(Ordering::Relaxed),
+            connections_max: shared.clients.max(),
+            memory_bytes_max: shared.config.memory_max.0,
+            expired_keys: shared.expired_keys.load(Ordering::Relaxed),
+            evicted_keys: shared.evicted_keys.load(Ordering::Relaxed),
+            connections: shared.clients.accepted(),
+            clients: shared.clients.redis(),
+            blocked_clients: shared.clients.blocked.load(Ordering::Relaxed),
+            disk_bytes: shared.disk_bytes.load(Ordering::Relaxed),
         }
     }
 
     pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
-        let client = Rc::new(Client::new(Arc::clone(&self.common.clients), address));
-        if !self.common.is_serving() {
+        let client = Rc::new(Client::new(Arc::clone(&self.shared.clients), address));
+        if !self.shared.is_serving() {
             client.end();
         }
         self.clients.borrow_mut().insert(id, Rc::clone(&client));
@@ -235,7 +235,7 @@ impl Shard {
     pub async fn watch(self: Rc<Self>) {
         loop {
             tokio::time::sleep(ROUND).await;
-            let clients = &self.common.clients;
+            let clients = &self.shared.clients;
             let is_short = clients.memory_budget.is_short();
             for (&id, client) in &*self.clients.borrow() {
                 if let Some(state) = client.pass_round(clients, is_short) {
@@ -264,7 +264,7 @@ impl Shard {
 
     /// The same for connections that wait or listen, for ever.
     pub async fn keep_following_keys(self: Rc<Self>) {
-        let mut changes = self.common.security.keyrings();
+        let mut changes = self.shared.security.keyrings();
         while changes.changed().await.is_ok() {
             self.follow_keys();
         }
@@ -272,9 +272,9 @@ impl Shard {
 
     /// Ends all connections whenever the node ceases to serve.
     pub async fn stop(self: Rc<Self>) {
-        let mut stages = self.common.stages();
+        let mut stages = self.shared.stages();
         while stages.changed().await.is_ok() {
-            if !self.common.is_serving() {
+            if !self.shared.is_serving() {
                 let clients = Vec::from_iter(self.clients.borrow().values().map(Rc::downgrade));
                 let open = || clients.iter().filter_map(Weak::upgrade);
                 open().for_each(|client| client.send_away());

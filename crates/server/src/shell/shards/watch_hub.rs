@@ -111,7 +111,7 @@ pub fn join(calls: &Calls, member: &Rc<Member>, is_current: bool) -> bool {
         let hub = Rc::new(Hub {
             revision: member.revision.clone(),
             members: RefCell::default(),
-            client: Rc::new(Client::new(Arc::clone(&shard.common.clients), address)),
+            client: Rc::new(Client::new(Arc::clone(&shard.shared.clients), address)),
         });
         let own_calls = Calls {
             shard: Rc::clone(shard),
@@ -154,19 +154,19 @@ impl Hub {
     }
 
     async fn follow(&self, calls: &Calls) -> Result<(), Problem> {
-        let (mut reader, kept_ms) = (Watcher::after(self.revision.get()), calls.shard.common.config.feed_ms());
+        let (mut reader, kept_ms) = (Watcher::after(self.revision.get()), calls.shard.shared.config.feed_ms());
         let renew_every = Duration::from_millis(kept_ms / 4);
         let (mut renew_at, mut progress_at) = (Instant::now(), Instant::now() + PROGRESS_EVERY);
         while !self.members.borrow().is_empty() {
             if Instant::now() >= renew_at {
                 let job = calls.opening_job(kept_ms);
-                calls.patiently(job, 0, Refusal::check).await?;
+                calls.with_retries(job, 0, Refusal::check).await?;
                 renew_at = Instant::now() + renew_every;
                 continue;
             }
             let wait_ms = (renew_at.min(progress_at) - Instant::now()).as_millis() as u32 + 1;
             let commits = calls
-                .patiently(reader.job(), wait_ms, |replies| reader.on_replies(replies))
+                .with_retries(reader.job(), wait_ms, |replies| reader.on_replies(replies))
                 .await?;
             self.share(calls.bucket, &commits);
             self.revision.set(reader.revision());
@@ -255,7 +255,7 @@ impl Calls {
         let kept_ms = if self.shard.hubs.has(self.bucket) {
             0
         } else {
-            self.shard.common.config.feed_ms()
+            self.shard.shared.config.feed_ms()
         };
         let read = |replies: &Replies| match self.is_split {
             true => Opening::of(replies),
@@ -287,7 +287,7 @@ impl Calls {
     }
 
     /// Repeats a call while the bucket has no leader.
-    pub async fn patiently<T>(
+    pub async fn with_retries<T>(
         &self,
         job: Job,
         mut wait_ms: u32,
@@ -305,7 +305,7 @@ impl Calls {
                 Err(problem) if is_temporary(problem.code) && Instant::now() < give_up_at => {}
                 other => return other,
             }
-            if self.shard.common.is_draining() {
+            if self.shard.shared.is_draining() {
                 return Err(Problem::new(Code::Unavailable, "the node is stopping"));
             }
             sleep(AGAIN_AFTER).await;

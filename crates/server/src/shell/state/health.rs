@@ -11,18 +11,18 @@ use crate::shell::measures::trends;
 /// What findings need beyond the node's present state.
 #[derive(Debug, Default)]
 pub struct Health {
-    pub counters: trends::Watch,
-    pub target: Target,
+    pub counters: trends::Trends,
+    pub target: BackupTargetHealth,
     /// Why this node could not begin the backup that is due.
     pub why_no_backup: Option<String>,
     /// Why ports that the settings ask for are not open.
     pub closed_ports: Vec<String>,
-    pub checkup: Option<Running>,
+    pub checkup: Option<RunningCheckup>,
 }
 
 /// What the last looks at the target have found.
 #[derive(Clone, Debug, Default)]
-pub struct Target {
+pub struct BackupTargetHealth {
     pub why_unusable: Option<String>,
     /// Why the last request to it has failed.
     pub why_unreadable: Option<String>,
@@ -34,10 +34,10 @@ pub struct Target {
 }
 
 /// The checks that run, or their result until it is fetched. Only one run goes on at a time.
-pub type Running = watch::Receiver<Option<Checked>>;
+pub type RunningCheckup = watch::Receiver<Option<CheckupResult>>;
 
 #[derive(Clone, Debug)]
-pub struct Checked {
+pub struct CheckupResult {
     pub at: Instant,
     pub findings: Vec<Finding>,
     /// What stands for `backup.key_file`; `None` if that can't be read.

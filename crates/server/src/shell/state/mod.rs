@@ -13,7 +13,7 @@ use torc_frontends::http::FaultSet;
 
 use crate::shell::engine::Engine;
 use crate::shell::measures::history;
-use crate::shell::shared::Common;
+use crate::shell::shared::SharedState;
 use relays::Relays;
 
 /// How long a peer's refusal is remembered, in milliseconds: longer than the pause between two dials.
@@ -21,7 +21,7 @@ const TURNED_AWAY_MS: u64 = 10_000;
 
 /// Everything that the tasks of the node's thread share.
 pub struct Shell {
-    pub common: Arc<Common>,
+    pub shared: Arc<SharedState>,
     pub engine: RefCell<Engine>,
     pub faults: RefCell<FaultSet>,
     pub health: RefCell<health::Health>,
@@ -35,23 +35,28 @@ pub struct Shell {
 }
 
 impl Shell {
+    /// Remembers that a peer has just refused this node's handshake.
+    pub fn note_turned_away(&self, why: String) {
+        self.turned_away.replace(Some((self.shared.clock.time(), why)));
+    }
+
     /// The reason given by a peer that has refused this node's handshake in the last seconds.
     pub fn why_turned_away(&self) -> Option<String> {
         let (at, why) = self.turned_away.borrow().clone()?;
-        (at.ms_until(self.common.clock.time()) < TURNED_AWAY_MS).then_some(why)
+        (at.ms_until(self.shared.clock.time()) < TURNED_AWAY_MS).then_some(why)
     }
 
     /// Publishes to all threads the facts that any of them may be asked for.
     pub fn publish(&self) {
         let engine = self.engine.borrow();
         let stats = engine.node().stats();
-        self.common.expired_keys.store(stats.expired_keys, Ordering::Relaxed);
-        self.common.evicted_keys.store(stats.evicted_keys, Ordering::Relaxed);
+        self.shared.expired_keys.store(stats.expired_keys, Ordering::Relaxed);
+        self.shared.evicted_keys.store(stats.evicted_keys, Ordering::Relaxed);
     }
 
     /// The same for the store, whose size takes a disk access to find.
     pub fn publish_store(&self) {
         let bytes = self.engine.borrow().store().stats().disk_bytes;
-        self.common.disk_bytes.store(bytes, Ordering::Relaxed);
+        self.shared.disk_bytes.store(bytes, Ordering::Relaxed);
     }
 }

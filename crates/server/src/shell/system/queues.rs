@@ -8,12 +8,12 @@ use tokio::sync::Notify;
 
 /// A queue that any thread fills and one task empties, all at once.
 #[derive(Debug)]
-pub struct Handover<T> {
+pub struct BatchQueue<T> {
     waiting: Mutex<Vec<T>>,
     wake: Notify,
 }
 
-impl<T> Default for Handover<T> {
+impl<T> Default for BatchQueue<T> {
     fn default() -> Self {
         Self {
             waiting: Mutex::default(),
@@ -22,9 +22,9 @@ impl<T> Default for Handover<T> {
     }
 }
 
-impl<T> Handover<T> {
+impl<T> BatchQueue<T> {
     /// Leaves a batch, which is empty afterwards.
-    pub fn leave(&self, batch: &mut Vec<T>) {
+    pub fn put(&self, batch: &mut Vec<T>) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let was_empty = waiting.is_empty();
         if was_empty {
@@ -54,12 +54,12 @@ impl<T> Handover<T> {
 
 /// What the tasks of one thread gather for another thread in a turn.
 #[derive(Debug)]
-pub struct Turn<T> {
+pub struct TurnBatch<T> {
     gathered: RefCell<Vec<T>>,
     begun: Notify,
 }
 
-impl<T> Default for Turn<T> {
+impl<T> Default for TurnBatch<T> {
     fn default() -> Self {
         Self {
             gathered: RefCell::default(),
@@ -68,7 +68,7 @@ impl<T> Default for Turn<T> {
     }
 }
 
-impl<T> Turn<T> {
+impl<T> TurnBatch<T> {
     /// Adds to this turn.
     pub fn push(&self, item: T) {
         let mut gathered = self.gathered.borrow_mut();
@@ -79,10 +79,10 @@ impl<T> Turn<T> {
     }
 
     /// Hands over each turn, for ever. The first item of a turn has this run after all tasks that were ready by then.
-    pub async fn hand_over(&self, to: &Handover<T>) {
+    pub async fn hand_over(&self, to: &BatchQueue<T>) {
         loop {
             self.begun.notified().await;
-            to.leave(&mut self.gathered.borrow_mut());
+            to.put(&mut self.gathered.borrow_mut());
         }
     }
 }
@@ -96,19 +96,19 @@ mod tests {
     #[test]
     fn everything_arrives_once_and_in_order() {
         const ITEMS: u32 = 100_000;
-        let handover = Arc::new(Handover::default());
+        let queue = Arc::new(BatchQueue::default());
         let filler = {
-            let handover = Arc::clone(&handover);
+            let queue = Arc::clone(&queue);
             std::thread::spawn(move || {
                 let mut batch = Vec::new();
                 for item in 0..ITEMS {
                     batch.push(item);
                     if item % 7 == 0 {
-                        handover.leave(&mut batch);
+                        queue.put(&mut batch);
                         assert!(batch.is_empty());
                     }
                 }
-                handover.leave(&mut batch);
+                queue.put(&mut batch);
             })
         };
         let runtime = tokio::runtime::LocalRuntime::new().expect("a runtime");
@@ -116,7 +116,7 @@ mod tests {
             let mut taken = Vec::new();
             let mut batch = Vec::new();
             while taken.len() < ITEMS as usize {
-                handover.take(&mut batch).await;
+                queue.take(&mut batch).await;
                 taken.append(&mut batch);
             }
             taken
@@ -129,10 +129,10 @@ mod tests {
     fn tasks_that_are_ready_together_make_one_turn() {
         let runtime = tokio::runtime::LocalRuntime::new().expect("a runtime");
         let turns = runtime.block_on(async {
-            let (turn, handover) = (std::rc::Rc::new(Turn::default()), Arc::new(Handover::default()));
+            let (turn, queue) = (std::rc::Rc::new(TurnBatch::default()), Arc::new(BatchQueue::default()));
             {
-                let (turn, handover) = (std::rc::Rc::clone(&turn), Arc::clone(&handover));
-                tokio::task::spawn_local(async move { turn.hand_over(&handover).await });
+                let (turn, queue) = (std::rc::Rc::clone(&turn), Arc::clone(&queue));
+                tokio::task::spawn_local(async move { turn.hand_over(&queue).await });
             }
             // The task that hands over waits from here on.
             tokio::task::yield_now().await;
@@ -141,7 +141,7 @@ mod tests {
                 tokio::task::spawn_local(async move { turn.push(item) });
             }
             let mut first = Vec::new();
-            handover.take(&mut first).await;
+            queue.take(&mut first).await;
             first.len()
         });
         assert_eq!(turns, 50);

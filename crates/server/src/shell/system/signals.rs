@@ -21,6 +21,12 @@ pub struct Stop {
     _sender: mpsc::UnboundedSender<()>,
 }
 
+/// Why the node is to stop, and how long it may take.
+pub struct StopRequest {
+    pub reason: &'static str,
+    pub time_max: Duration,
+}
+
 impl Stop {
     /// Listens from now on.
     ///
@@ -48,11 +54,12 @@ impl Stop {
     }
 
     /// Waits for the first of them; says which it was, and how long the node may take to end.
-    pub async fn asked(&mut self) -> (&'static str, Duration) {
-        tokio::select! {
+    pub async fn asked(&mut self) -> StopRequest {
+        let (reason, time_max) = tokio::select! {
             _ = self.terminate.recv() => ("SIGTERM", DRAIN_TIME_MAX),
             _ = self.interrupt.recv() => ("SIGINT", DRAIN_TIME_MAX),
             _ = self.parent.recv() => ("the process that started it has ended", ORPHAN_DRAIN_TIME_MAX),
-        }
+        };
+        StopRequest { reason, time_max }
     }
 }

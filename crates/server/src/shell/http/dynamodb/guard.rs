@@ -21,7 +21,7 @@ use crate::shell::shards::Shard;
 /// # Errors
 /// The refusal is in the audit log.
 pub(super) fn check<'a>(shard: &Shard, client: &Client, head: &'a Parts) -> Result<Option<Signature<'a>>> {
-    let security = &shard.common.security;
+    let security = &shard.shared.security;
     if !security.is_secured() {
         return Ok(None);
     } else if security.lacks_tls(client) {
@@ -40,7 +40,7 @@ pub(super) fn check<'a>(shard: &Shard, client: &Client, head: &'a Parts) -> Resu
         security.note_served(client, &security.keyless);
         return Ok(None);
     }
-    let now = shard.common.agreed_wall(shard.begin_turn());
+    let now = shard.shared.agreed_wall(shard.begin_turn());
     let read = Signature::read(&head.headers, now);
     let known = read.and_then(|signature| is_known.then_some(Some(signature)).ok_or_else(signature::unknown_key));
     known.map_err(|error| match error.kind {
@@ -71,7 +71,7 @@ pub(super) fn verify(
         };
         return Err(refused(security, client, head, Refusal::WrongKey, error));
     };
-    client.caller.cease_to_be_stranger();
+    client.caller.stop_authentication_timer();
     security.note_served(client, who);
     Ok(who.clone())
 }

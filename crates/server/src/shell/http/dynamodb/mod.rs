@@ -50,11 +50,11 @@ pub(super) async fn answer(
     head: &Parts,
     body: Incoming,
 ) -> http::Response<Full<Bytes>> {
-    let (common, headers) = (&shard.common, &head.headers);
+    let (shared, headers) = (&shard.shared, &head.headers);
     // A browser adds no signature by itself, so where all need one, a page can do only what its own key may.
-    let needs_key = common.security.keyless.rights == Rights::Stranger;
-    let is_open = needs_key || frontend::is_named(headers, &common.config.dynamodb.cors_origins);
-    let foreign = (!is_open).then(|| refuse_foreign(&head.method, headers, common.local_names.as_deref()));
+    let needs_key = shared.security.keyless.rights == Rights::Stranger;
+    let is_open = needs_key || frontend::is_named(headers, &shared.config.dynamodb.cors_origins);
+    let foreign = (!is_open).then(|| refuse_foreign(&head.method, headers, shared.local_names.as_deref()));
     let asked = frontend::asked(&head.method, head.uri.path(), headers);
     let Answer { response, ending } = match (foreign.flatten(), asked) {
         (Some(problem), _) => {
@@ -101,9 +101,9 @@ fn host(head: &Parts) -> &str {
 }
 
 /// What even a stranger is told. Its connection is then closed, before its time is up.
-fn probe(text: String, rest: Incoming, is_stranger: bool) -> Answer {
+fn probe(text: String, rest: Incoming, is_unauthenticated: bool) -> Answer {
     let body = text.into_bytes();
-    let is_last = is_stranger || !rest.is_end_stream();
+    let is_last = is_unauthenticated || !rest.is_end_stream();
     Answer {
         response: Response { status: 200, body },
         ending: is_last.then_some(Ending::Unread { rest, is_begun: false }),
@@ -111,7 +111,7 @@ fn probe(text: String, rest: Incoming, is_stranger: bool) -> Answer {
 }
 
 async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Answer {
-    let (common, target) = (&shard.common, frontend::target(&head.headers));
+    let (shared, target) = (&shard.shared, frontend::target(&head.headers));
     let refused = |error: Error| {
         let response = Response::from(error);
         operations::count_refusal(shard, target, &response);
@@ -121,7 +121,7 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
         Ok(signature) => signature,
         Err(error) => return Answer::unread(refused(error), body, false),
     };
-    let unverified = signature.as_ref().map(|_| common.clients.memory_budget.unverified());
+    let unverified = signature.as_ref().map(|_| shared.clients.memory_budget.unverified());
     let body = match read(client, body, REQUEST_BYTES_MAX, unverified.as_ref()).await {
         Ok(body) => body,
         Err(Unread { why, rest, is_begun }) => {
@@ -130,14 +130,14 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
                 Why::Late => Refused::Late,
                 Why::Lost(_) => Refused::Lost,
                 Why::NoMemory => {
-                    common.clients.memory_budget.refuse();
+                    shared.clients.memory_budget.refuse();
                     Refused::NoMemory
                 }
             };
             return Answer::unread(refused(why.into()), rest, is_begun);
         }
     };
-    let verified = signature.map(|signature| guard::verify(&common.security, client, head, &signature, &body));
+    let verified = signature.map(|signature| guard::verify(&shared.security, client, head, &signature, &body));
     let verified = match verified.transpose() {
         Ok(verified) => verified,
         Err(error) => {
@@ -152,7 +152,7 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
         headers: &head.headers,
         claim: Claim::of(&head.headers),
         host: host(head),
-        who: verified.as_ref().unwrap_or(&common.security.keyless),
+        who: verified.as_ref().unwrap_or(&shared.security.keyless),
         audits_scans: false,
     };
     let response = operations::run(shard, client, &request, body).await;

@@ -21,7 +21,7 @@ use torc_host::config::{DYNAMODB_PORT, join_host, split_address};
 use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::http::body::fits_budget;
-use crate::shell::security::audit::{Begun, Refusal};
+use crate::shell::security::audit::{AuditedAction, Refusal};
 use crate::shell::shards::Shard;
 
 /// How long a read without `ConsistentRead` waits for the leader. Many programs expect to read their writes anyway.
@@ -50,7 +50,7 @@ pub async fn of_route(
     operation: &str,
     body: Bytes,
 ) -> HttpReply {
-    let advertised = shard.common.config.advertised_to_clients();
+    let advertised = shard.shared.config.advertised_to_clients();
     let host = split_address(&advertised).map(|(host, base_port)| join_host(host, base_port + DYNAMODB_PORT));
     // Each user has request tokens of its own, and no access key id has a slash.
     let access_key = &format!("user/{}", who.user);
@@ -69,7 +69,7 @@ pub async fn of_route(
 }
 
 pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
-    let (measures, began) = (&shard.common.dynamodb, shard.begin_turn().time);
+    let (measures, began) = (&shard.shared.dynamodb, shard.begin_turn().time);
     let operation = match Operation::of_target(request.target) {
         Ok(operation) => operation,
         Err(error) => {
@@ -84,14 +84,14 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
         Err(error) => (error.into(), Vec::new()),
     };
     measures.answered(operation.name, &needs, &response, began, shard.begin_turn().time);
-    (shard.common.requests()).add(requests::Operation::Call, Verdict::of_dynamodb(&response), 1);
+    (shard.shared.requests()).add(requests::Operation::Call, Verdict::of_dynamodb(&response), 1);
     response
 }
 
 /// Counts a request that was refused before its body was looked at.
 pub(super) fn count_refusal(shard: &Shard, target: &str, response: &Response) {
-    shard.common.dynamodb.refused(target, response);
-    (shard.common.requests()).add(requests::Operation::Other, Verdict::of_dynamodb(response), 1);
+    shard.shared.dynamodb.refused(target, response);
+    (shard.shared.requests()).add(requests::Operation::Other, Verdict::of_dynamodb(response), 1);
 }
 
 /// What is to be done, if the caller may.
@@ -103,7 +103,7 @@ async fn plan(
     body: Bytes,
 ) -> Result<Plan> {
     let body = unpack(shard, client, request.headers, body).await?;
-    let (settings, Claim { access_key, region }) = (&shard.common.config.dynamodb, request.claim);
+    let (settings, Claim { access_key, region }) = (&shard.shared.config.dynamodb, request.claim);
     let attempt = Try::of(request.headers).filter(|_| settings.retry_once);
     let visible = frontend::visible(&request.who.rights);
     let caller = Caller {
@@ -120,7 +120,7 @@ async fn plan(
         Plan::Answer(_) => &[],
     };
     if let Err(denied) = frontend::permit(&request.who.rights, needs) {
-        let (audit, action) = (&shard.common.security.audit, frontend::action(operation.name, needs));
+        let (audit, action) = (&shard.shared.security.audit, frontend::action(operation.name, needs));
         let why = denied.to_string();
         audit.refused(Refusal::of(&denied), request.who, client.address(), &action, &why);
         return Err(frontend::forbidden(&request.who.user, operation.name, &denied));
@@ -133,7 +133,7 @@ async fn unpack(shard: &Shard, client: &Client, headers: &HeaderMap, body: Bytes
         return Ok(body);
     };
     if !fits_budget(client, body.len() + bytes, None).await {
-        shard.common.clients.memory_budget.refuse();
+        shard.shared.clients.memory_budget.refuse();
         return Err(Refused::NoMemory.into());
     }
     client.holds(body.len() + bytes);
@@ -150,9 +150,9 @@ async fn perform(
 ) -> Response {
     let manages = call.needs.iter().any(|need| need.access == Access::Manage);
     let is_audited = manages || (request.audits_scans && operation.name == "Scan");
-    let mut audited = (is_audited && shard.common.security.is_secured()).then(|| {
+    let mut audited = (is_audited && shard.shared.security.is_secured()).then(|| {
         let action = frontend::action(operation.name, &call.needs);
-        Begun::new(request.who, client.address(), action)
+        AuditedAction::new(request.who, client.address(), action)
     });
     let may_write = call.job.may_write();
     let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
@@ -171,7 +171,7 @@ async fn perform(
     if response.body.len() <= client.may_hold() {
         return response;
     }
-    shard.common.clients.memory_budget.refuse();
+    shard.shared.clients.memory_budget.refuse();
     let certainty = if may_write {
         Certainty::Unknown
     } else {
@@ -196,7 +196,7 @@ pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call, timeout_ms
         shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
         Ok(client.outcome().await)
     };
-    if call.may_be_stale && !shard.common.config.dynamodb.stale_reads {
+    if call.may_be_stale && !shard.shared.config.dynamodb.stale_reads {
         match ask(false, Some(LEADER_WAIT_MS)).await? {
             Outcome::Failed(failure) if frontend::is_leader_silent(&failure) => {}
             outcome => return Ok(outcome),
