@@ -36,7 +36,7 @@ pub(super) fn security(shared: &SharedState, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_unauthenticated_connections",
         "Client connections that have yet to show a key",
-        security.strangers.count() as f64,
+        security.unauthenticated.count() as f64,
     );
     let trust = security.peer_trust();
     let tokens = trust.fingerprints.iter().enumerate().map(|(line, fingerprint)| {

@@ -15,7 +15,7 @@ pub struct UnauthenticatedClients(Mutex<Seats>);
 
 #[derive(Debug, Default)]
 struct Seats {
-    /// By address and then by age. A connection whose sender is dropped is replaced.
+    /// The connections, by address and then by age. Dropping a sender evicts its connection.
     taken: BTreeMap<IpAddr, BTreeMap<u64, oneshot::Sender<Infallible>>>,
     count: usize,
     next: u64,
@@ -71,7 +71,7 @@ impl Seats {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        lock(&self.unauthenticated.0).free(self.address, self.number);
+        lock(&self.clients.0).free(self.address, self.number);
     }
 }
 
