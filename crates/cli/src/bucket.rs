@@ -269,7 +269,7 @@ fn table(all: &BucketsView) -> String {
     table.trim_fmt()
 }
 
-/// Tables and their indexes are split with their pool.
+/// Tables and their indexes are split with the tables' bucket.
 fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
     let groups = match bucket.mode {
         BucketMode::Consistent => bucket.groups,

@@ -69,7 +69,7 @@ impl Client {
         self.has_others = has_others;
     }
 
-    /// Shortens the wait for the next answers to this time, but not below what a sound node may need.
+    /// Shortens the wait for the next answers to this time, but not below what a healthy node may need.
     pub fn give_up_within(&mut self, time: Duration) {
         self.answer_time_max = time.clamp(PROBE_TIME_MAX, ANSWER_TIME_MAX);
     }
@@ -149,7 +149,7 @@ impl Client {
         Self::send(endpoint, Method::GET, target, Bytes::new()).await
     }
 
-    /// One GET that a sound node answers at once, on a connection of its own.
+    /// One GET that a healthy node answers at once, on a connection of its own.
     ///
     /// # Errors
     /// [`CallError`].

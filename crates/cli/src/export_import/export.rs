@@ -196,7 +196,7 @@ fn write_bucket(
 struct Directory<'a> {
     path: &'a Path,
     settings: Settings,
-    /// Why the tables are unknown. The pool's name then stands for them in the lists, and never gets a file.
+    /// Why the tables are unknown. Their bucket's name then stands for them in the lists, and never gets a file.
     unlisted: Option<Failure>,
 }
 

@@ -31,7 +31,8 @@ impl Default for DynamoDbConfig {
 }
 
 impl Config {
-    /// Only a firewall protects a node that serves strangers, and after an upgrade that knows nothing of the port.
+    /// By default the port stays closed at a node that serves unauthenticated clients. Only a firewall protects such a
+    /// node, and after an upgrade the firewall knows nothing of this port.
     pub(super) fn resolve_dynamodb(&mut self, origins: &BTreeMap<String, Origin>) {
         if !origins.contains_key("dynamodb.enabled") {
             self.dynamodb.enabled = !self.insecure && !self.allows(Allow::Anonymous);

@@ -10,14 +10,14 @@ const FILE: &str = "removed";
 /// How a node ceased to be a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Departure {
-    /// It has handed over all that it held.
+    /// The node left after handing over all its data.
     Left,
-    /// The cluster gave it up.
+    /// The cluster removed the node as lost.
     Removed,
 }
 
 impl Departure {
-    /// What a data directory says.
+    /// Reads the marker in a data directory; `None` if there is none.
     pub fn of(dir: &Path) -> Option<Self> {
         let text = std::fs::read_to_string(dir.join(FILE)).ok()?;
         Some(if text == Self::Left.line() {
@@ -27,7 +27,7 @@ impl Departure {
         })
     }
 
-    /// The directory is about to belong to a new member.
+    /// Deletes the marker, because the directory is about to belong to a new member.
     pub fn forget(dir: &Path) -> std::io::Result<()> {
         if Self::of(dir).is_some() {
             std::fs::remove_file(dir.join(FILE))?;

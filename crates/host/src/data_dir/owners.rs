@@ -27,7 +27,7 @@ pub fn create_files_as_owner(dir: &Path, config: Option<&Config>) -> Option<Stri
         return None;
     }
     // A volume may belong to root and its data to the service, as in Kubernetes. A directory that root is about to make
-    // stays root's: whoever owns the folder above it may be a stranger.
+    // stays root's: whoever owns the folder above it may be untrusted.
     let data = fs::symlink_metadata(dir.join(IDENTITY)).or_else(|_| fs::metadata(dir));
     let owner = Account::owning(&data.ok()?)?;
     let writes_anywhere = config.is_none_or(|config| needs_root_to_write(config, owner));

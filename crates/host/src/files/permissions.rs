@@ -68,7 +68,7 @@ pub fn why_unreadable(path: &Path) -> Option<String> {
 }
 
 /// The advice for a secret that root has just made in the folder of another account. The file is not handed over
-/// unasked, because that account may be a stranger.
+/// unasked, because that account may be untrusted.
 pub fn advice_for_secret(path: &Path) -> Option<String> {
     let folder = fs::metadata(path.canonicalize().ok()?.parent()?).ok()?;
     let uid = Account::owning(&folder).filter(|_| geteuid().is_root())?.uid;

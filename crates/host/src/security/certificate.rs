@@ -20,11 +20,11 @@ use crate::tls::{self, Flaw, clients};
 #[derive(Clone, Debug)]
 pub struct ClientCertificate {
     pub config: Arc<ServerConfig>,
-    /// In seconds since 1970.
+    /// When the certificate expires, in seconds since 1970.
     pub expires: Option<u64>,
-    /// Its own certificate, and that of its issuer if the node has it.
+    /// The node's certificate, and that of its issuer if the node has it.
     chain: Arc<[CertificateDer<'static>]>,
-    /// `None` for the operator's own.
+    /// How the node issued the certificate; `None` if it is the operator's own.
     issued: Option<Arc<Issued>>,
 }
 
@@ -92,7 +92,8 @@ impl ClientCertificate {
         self.issued.is_none()
     }
 
-    /// False if a new one is due. That is so too if the clock was set back.
+    /// False if a new certificate is due: after a day, for another authority or other names, or if the clock was set
+    /// back.
     pub fn is_current(&self, authority: &Authority, names: &[String]) -> bool {
         self.issued.as_ref().is_none_or(|issued| {
             let is_of_today = (issued.at..issued.at + clients::DAY_SECONDS).contains(&now_seconds());
@@ -122,7 +123,7 @@ pub fn names(config: &Config) -> Vec<String> {
     let mut names = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
     names.extend(config.host_names());
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    // A name that is none would make strict clients refuse the whole certificate.
+    // An invalid DNS name would make strict clients refuse the whole certificate.
     names.extend(
         rustls::pki_types::DnsName::try_from(&*machine)
             .is_ok()

@@ -1,5 +1,6 @@
-//! Reading the files that secure a node: tokens, passwords, certificates and keys. Each stands by itself, so that one
-//! broken file holds up no change of another.
+//! Reading the files that secure a node: tokens, passwords, certificates and keys. Each is read independently, so that
+//! one broken file does not block a change of another. A running node reloads them in the server's
+//! `shell/security/reload.rs`.
 
 use std::sync::Arc;
 
@@ -21,22 +22,22 @@ use crate::tls::{self, pem};
 pub struct PeerTrust {
     of_tokens: Option<Arc<Realm>>,
     of_files: Option<Arc<Realm>>,
-    /// Of the tokens, in the file's order.
+    /// The fingerprints of the tokens, in the file's order.
     pub fingerprints: Vec<String>,
 }
 
-/// What the files hold. Of a broken one, `peers` has what it held before, and the other fields have `None`.
+/// What the files hold. For a broken file, `peers` keeps its previous content, and the other fields are `None`.
 pub struct Files {
     pub peers: PeerTrust,
     pub passwords: Option<Vec<Secret>>,
     pub certificate: Option<ClientCertificate>,
     pub names: Vec<String>,
-    /// Each names its setting and its file.
+    /// Why files could not be used. Each error names its setting and its file.
     pub errors: Vec<String>,
 }
 
 impl PeerTrust {
-    /// In the order in which a caller tries them.
+    /// The TLS realms, in the order in which a caller tries them.
     pub fn realms(&self) -> impl Iterator<Item = &Arc<Realm>> {
         self.of_tokens.iter().chain(&self.of_files)
     }
@@ -101,7 +102,7 @@ impl PeerTrust {
 }
 
 impl Files {
-    /// Reads all of them. It may block.
+    /// Reads all the files. It may block.
     pub fn read(config: &Config, before: &PeerTrust) -> Self {
         let mut peers = before.clone();
         let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];

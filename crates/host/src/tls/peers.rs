@@ -137,7 +137,7 @@ impl ClientCertVerifier for NamedCaller {
         Ok(verified)
     }
 
-    /// A stranger is not told which authorities this node trusts.
+    /// An unauthenticated caller is not told which authorities this node trusts.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

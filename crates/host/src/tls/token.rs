@@ -37,7 +37,7 @@ impl Token {
         secrets::draw().map(Self)
     }
 
-    /// Reads one. A passphrase is refused: a stranger could test guesses against any node's certificate, offline.
+    /// Reads a token. A passphrase is refused: anybody could test guesses against any node's certificate, offline.
     ///
     /// # Errors
     /// Why it is none, without the text.

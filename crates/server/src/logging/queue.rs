@@ -42,7 +42,7 @@ impl Queue {
         }
     }
 
-    /// Waits until all lines are written; false if that takes longer than `patience`.
+    /// Waits until all lines are written; false if that takes longer than `time_max`.
     pub fn await_empty(&self, time_max: Duration) -> bool {
         let is_busy = |state: &mut State| state.is_writing || !state.lines.is_empty();
         let waited = self.changed.wait_timeout_while(self.state(), time_max, is_busy);

@@ -37,12 +37,12 @@ impl Budget {
         }
     }
 
-    /// Other nodes' writes that wait for the store.
+    /// The bound on other nodes' writes that wait for the store, in bytes.
     pub fn backlog(&self) -> usize {
         BACKLOG_BYTES_MAX.min(self.pool / 8)
     }
 
-    /// Hints for unreachable replicas.
+    /// The bounds on hints for unreachable replicas.
     pub fn hints(&self) -> HintLimits {
         HintLimits {
             bytes_max: HINTS_BYTES_MAX.min(self.pool / 6) as u64,
@@ -50,17 +50,17 @@ impl Budget {
         }
     }
 
-    /// Messages that subscribers have not read.
+    /// The bound on messages that subscribers have not read, in bytes.
     pub fn unread_messages(&self) -> usize {
         self.pool / 2
     }
 
-    /// The subscriptions and connections at the other nodes.
+    /// The bound on the registry of other nodes' subscriptions and connections, in bytes.
     pub fn subscription_registry(&self) -> usize {
         self.pool / 4
     }
 
-    /// What waits to be sent to all peers together.
+    /// The bound on the send queues of all peers together, in bytes.
     pub fn peer_queues(&self) -> usize {
         if self.is_raised(|limits| limits.peer_queue_bytes_max.0) {
             return usize::MAX;

@@ -24,11 +24,11 @@ use crate::shell::system::clock::Clock;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Stage {
     Serving,
-    /// It is about to leave its cluster, and clients are sent away. It may serve again.
+    /// The node is about to leave its cluster, and sends clients away. It serves again if it stays a member.
     Closed,
     /// Clients are sent away: pending requests are answered, then their connections are closed.
     Draining,
-    /// Threads end.
+    /// The shards' threads end.
     Over,
 }
 
@@ -44,7 +44,7 @@ pub struct StartFacts {
 #[derive(Debug)]
 pub struct SharedState {
     pub id: NodeId,
-    /// As read at the start.
+    /// The configuration as it was read at start-up.
     pub config: Config,
     /// The keys that seal contexts and cursors.
     pub seals: Seals,
@@ -69,7 +69,8 @@ pub struct SharedState {
     pub disk_bytes: AtomicU64,
     /// Bytes of messages that shards have published, and the node's thread has yet to take.
     pub published_bytes: AtomicUsize,
-    /// The peers' wall clock at `Time(0)`, if times to live are counted from it. Otherwise 0.
+    /// The peers' wall clock at `Time(0)`, if times to live are counted by it because this node's clock is off.
+    /// Otherwise 0.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     discovery: watch::Sender<Arc<Discovery>>,
@@ -127,7 +128,7 @@ impl SharedState {
         }
     }
 
-    /// The requests of all protocols, as their clients saw them end.
+    /// The counts of all protocols' requests, by the outcome that their clients saw.
     pub fn requests(&self) -> &RequestCounts {
         &self.clients.resp.requests
     }
@@ -141,7 +142,7 @@ impl SharedState {
         }
     }
 
-    /// Publishes the node thread's verdict on its clock.
+    /// Publishes to all threads whether times to live follow the peers' clock; `None` if this node's own is used.
     pub fn set_peers_wall_at_start(&self, wall: Option<Wall>) {
         let ms = wall.map_or(0, |wall| wall.0);
         // It seldom changes, and each write would take it out of the other processors' caches.
@@ -192,7 +193,7 @@ impl SharedState {
     /// Waits until the shutdown has reached this stage.
     pub async fn reached(&self, stage: Stage) {
         let mut stages = self.stages();
-        // The sender lives as long as what it is borrowed from.
+        // The wait can't fail: the sender is part of `self`.
         drop(stages.wait_for(|&reached| reached >= stage).await);
     }
 

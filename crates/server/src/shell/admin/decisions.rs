@@ -1,4 +1,4 @@
-//! Proposals to the cluster group: proposes a command, waits for the decision, and logs what the group decides.
+//! Proposals to the cluster group: proposes a command, and waits until it is decided and the other nodes know of it.
 
 use std::time::Duration;
 
@@ -12,9 +12,10 @@ use crate::shell::state::Shell;
 
 /// How long a request waits for voters to connect and elect a leader: a node that has just started reaches none.
 const MAJORITY_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long it waits for the decision: several elections.
+/// How long a request waits for the decision: long enough for several elections.
 pub const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
-/// How long it then waits for the other nodes to learn the decision. A silent node counts as unreachable by then.
+/// How long a request then waits for the other nodes to learn the decision. A silent node counts as unreachable by
+/// then.
 const NEWS_TIME_MAX: Duration = Duration::from_secs(10);
 /// The retry interval: a proposal may get lost.
 pub const PROPOSE_EVERY: Duration = Duration::from_millis(500);
@@ -36,7 +37,8 @@ fn lack_of_majority(node: &Node) -> Option<Problem> {
     Problem::of_group(node.ring().cluster(), &node.survey())
 }
 
-/// Refuses before anything is proposed, so that the client knows that nothing will change.
+/// Fails if no majority of the cluster group is in reach. Nothing has been proposed yet, so the client knows that
+/// nothing will change.
 pub async fn need_majority(shell: &Shell) -> Result<(), Problem> {
     until(shell, MAJORITY_TIME_MAX, |node| lack_of_majority(node).is_none()).await;
     lack_of_majority(shell.engine.borrow().node()).map_or(Ok(()), Err)

@@ -36,14 +36,15 @@ pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     write(dir, cluster.id(), history)
 }
 
-/// Runs as long as the node.
+/// Keeps the history up to date and creates the listed buckets that are new, until the node stops.
 pub async fn keep(shell: Rc<Shell>) {
     let shared = &shell.shared;
     let mut rings = shared.rings();
     let cluster = Arc::clone(shared.ring().cluster());
     let (mut history, mut is_unwritten) = match read(&shared.config.dir, &cluster) {
         Ok(history) => (history, false),
-        // The directory is of a release that kept no history, and created no listed bucket in a running cluster.
+        // The directory was written by a release that kept no history. That release never created a listed bucket in a
+        // running cluster.
         Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
         Err(_) => (BucketHistory::of_joiner(&cluster), true),
     };

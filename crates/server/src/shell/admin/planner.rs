@@ -7,7 +7,7 @@ use torc_core::cluster::{Chore, Planner};
 
 use crate::shell::state::Shell;
 
-/// How often the planner looks at the cluster.
+/// How often the planner checks the cluster state.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 pub async fn drive_planner(shell: Rc<Shell>) {

@@ -7,7 +7,8 @@ use crate::shell::state::Shell;
 /// How long a node waits for the others to report on a Raft group.
 const POLL_TIME: Duration = Duration::from_millis(100);
 
-/// Brings this node's view of the groups up to date. A node without a vote hears of a group only if it asks.
+/// Brings this node's view of the Raft groups up to date. A node that is no voter of a group learns its state only by
+/// asking.
 pub async fn refresh_groups(shell: &Shell) {
     let groups = shell.engine.borrow().node().groups();
     if groups.iter().any(|group| group.is_founded && !group.is_sound_here()) {

@@ -20,14 +20,14 @@ use crate::shell::state::Shell;
 
 /// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
-/// How long it waits for the nodes of a bucket to say what they hold.
+/// How long a rescue waits for a bucket's replicas to report what they hold.
 const POLL_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
 pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
     let is_clear = |node: &Node| {
-        // Voters that have lost their disks answer too. So a voter waits until it knows a leader, or that there is
-        // none.
+        // Voters that have lost their disks answer too, so a reachable majority proves nothing. A voter therefore waits
+        // until it knows a leader, or knows that there is none.
         let (survey, knows_leader) = (node.survey(), node.group().leader().is_some());
         node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
     };
@@ -105,12 +105,12 @@ async fn rescue_cluster_group(shell: &Shell, lost: Vec<NodeId>) -> Result<(), Pr
 struct Stopped {
     bucket: Arc<str>,
     id: GroupId,
-    /// `None` in a whole bucket.
+    /// The group's slots; `None` if its bucket is not split.
     slots: Option<SlotRange>,
     verdict: Result<Rescue, NoRescue>,
 }
 
-/// As the subject of a sentence.
+/// Names the group, as the subject of a sentence.
 impl fmt::Display for Stopped {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.slots {
@@ -120,7 +120,8 @@ impl fmt::Display for Stopped {
     }
 }
 
-/// In the order of their buckets and slots. Retries for a while if more replies may come.
+/// The groups that have no leader, ordered by bucket and slots. Polls their replicas again for a while if more replies
+/// may come.
 async fn stopped_groups(shell: &Shell) -> Vec<Stopped> {
     let end = Instant::now() + POLL_TIME_MAX;
     loop {

@@ -1,4 +1,5 @@
-//! `torc cluster secure`, the same for a node that is alone, and a node's account of how it is protected.
+//! Securing a cluster: by `torc cluster secure`, or automatically at a node that is alone. Also a node's report of how
+//! it is protected.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use crate::shell::admin::users::no_randomness;
 use crate::shell::engine::notices::name;
 use crate::shell::state::Shell;
 
-/// A node that is alone must first have elected itself, and have told its cluster of its release.
+/// The retry interval of a node that secures itself. It must first have elected itself and recorded its release in the
+/// cluster state.
 const TRY_EVERY: Duration = Duration::from_millis(20);
 
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
@@ -71,12 +73,13 @@ pub fn is_due_alone(shell: &Shell) -> bool {
     shell.shared.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
 }
 
-/// A node that is alone needs no operator's word: there is nobody else whom its secrets could reach.
+/// Secures the cluster while this node is its only member. That needs no operator's consent, since there is no other
+/// node that the secrets could reach.
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
     let mut rings = shell.shared.rings();
     while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {
         if !is_due_alone(&shell) || shell.shared.is_draining() {
-            // The others may leave. The sender lives as long as the node.
+            // Wait for the next ring: the other members may leave. The sender lives as long as the node.
             drop(rings.changed().await);
         } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
             tracing::debug!(why = problem.message, "the node is not secured yet");
@@ -98,7 +101,7 @@ pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
         peer_certificate_expires: trust.expiry().map(date),
         client_certificate_expires: certificate.as_ref().and_then(|shown| shown.expires).map(date),
         own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
-        // It says where keys can be overheard.
+        // This list shows where keys can be overheard, so only a client with a key gets it.
         lacking: match rights {
             Rights::Granted(_) => security.insecure_clients.list(),
             Rights::Stranger | Rights::Open | Rights::Anonymous => Vec::new(),

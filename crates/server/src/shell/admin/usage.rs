@@ -23,7 +23,7 @@ struct Reading {
     copied_bytes: u64,
 }
 
-/// Measures for ever.
+/// Measures this node's usage every second, and hands it to the core.
 pub(super) async fn measure(shell: Rc<Shell>) {
     let mut readings = VecDeque::new();
     loop {
@@ -44,7 +44,7 @@ pub(super) async fn measure(shell: Rc<Shell>) {
 fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
     let (node, store) = (engine.node(), engine.store().stats());
     let seconds = (last.at - first.at).max(MEASURE_EVERY).as_secs_f64();
-    // A store that has not looked at its disk yet, or gets no answer, must not pass for a full one.
+    // A store that has not measured its disk yet, or got no answer, must not count as full.
     let free_bytes = match (store.free_bytes, store.free_bytes_min) {
         (0, 0) => u64::MAX,
         (free, kept) => free.saturating_sub(kept),

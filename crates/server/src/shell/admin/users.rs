@@ -17,9 +17,10 @@ use crate::shell::admin::securing;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 
-/// A change names the revision that it was made for. If another one comes between, it is made again this often.
+/// How often a change of users is tried. It names the revision that it was made for, and is refused if another change
+/// comes first.
 const TRIES_MAX: usize = 16;
-/// So this node's own changes go one at a time.
+/// Makes this node's changes of users go one at a time, so that they don't refuse one another.
 static CHANGER: Semaphore = Semaphore::const_new(1);
 
 pub async fn answer(shell: &Shell, request: SecurityRequest, rights: &Rights) -> Result<HttpReply, Problem> {
@@ -91,7 +92,7 @@ async fn with_new_key(
         created_ms: shell.shared.clock.now().wall.0,
         secret: is_sigv4.then(|| secret.clone()),
     };
-    // The cluster does not know of the password file.
+    // The cluster state lacks the keys of `password_file`, so a clash with those is checked here.
     if shell.shared.security.keyring().authenticate(None, key.hash).is_some() {
         return Err(access::Refusal::KeyTaken.into());
     }

@@ -19,7 +19,7 @@ use torc_host::http_client::{Connection, Credentials, Endpoint};
 use super::kubernetes::StatefulSet;
 use crate::kubernetes::MERGE_PATCH;
 
-/// An executor asks for machines, and need not wait for them.
+/// How long an executor may take. It only requests machines, and need not wait for them to start.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
 /// The most of an executor's error output that is reported.
 const COMPLAINT_BYTES_MAX: usize = 2_000;
@@ -71,7 +71,7 @@ impl Drop for Running {
 }
 
 async fn run(line: &str, order: &Order, epoch: u64) -> anyhow::Result<()> {
-    // No pipe: a node that the command starts would keep it open.
+    // Error output goes to a file, not a pipe: a node that the command starts would keep a pipe open.
     let mut errors = tempfile::tempfile().context("cannot make a temporary file")?;
     let child = Command::new("sh")
         .args(["-c", line])
@@ -97,7 +97,8 @@ async fn run(line: &str, order: &Order, epoch: u64) -> anyhow::Result<()> {
     )
 }
 
-/// Kubernetes keeps the pods 0 to N − 1, whatever the others hold.
+/// The StatefulSet's replica count for an order. Kubernetes keeps pods 0 to N − 1 whatever data the others hold, so
+/// this fails if a member would lose its pod.
 fn replicas(order: &Order) -> anyhow::Result<usize> {
     for name in &order.members {
         ensure!(
@@ -219,7 +220,8 @@ mod tests {
     async fn a_command_that_hangs_is_killed_with_its_children() {
         let dir = tempfile::tempdir().expect("a directory");
         let (go, late) = (dir.path().join("go"), dir.path().join("late"));
-        // The child goes on when it should be dead, however late the timer is.
+        // The child is released only after the timeout, so a child that survives is noticed however late the timer
+        // fires.
         let wait = format!("for i in $(seq 600); do [ -e {} ] || sleep 0.1; done", go.display());
         let executor = Executor::Command(format!("({wait}; touch {}) & wait", late.display()));
         let error = order(&executor, ["a", "b"], Duration::from_millis(100))

@@ -39,13 +39,14 @@ impl StatefulSet {
         self.patch_scale(&json!({"spec": {"replicas": replicas}})).await
     }
 
-    /// Raises the number of pods to `least`. True if it was below. With no pods at all, an operator stops the cluster.
+    /// Raises the number of pods to `least`, and returns true if it was lower. Zero pods are left alone: they mean that
+    /// an operator has stopped the cluster.
     pub async fn raise(&self, least: usize) -> anyhow::Result<bool> {
         let Scale { replicas, version } = self.read_scale().await?;
         if replicas == 0 || replicas >= least {
             return Ok(false);
         }
-        // With the version, a higher number that another node has set meanwhile is not lowered.
+        // Naming the version keeps this patch from lowering a number that another node has set meanwhile.
         let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": least}});
         self.patch_scale(&patch).await.map(|()| true)
     }
@@ -74,7 +75,7 @@ impl StatefulSet {
 
     async fn read_scale(&self) -> anyhow::Result<Scale> {
         let mut scale = self.call_scale(Method::GET, None).await?;
-        // The API leaves out a zero.
+        // The API omits `replicas` when it is zero.
         let replicas = scale["spec"]["replicas"].as_u64().unwrap_or(0);
         Ok(Scale {
             replicas: replicas as usize,

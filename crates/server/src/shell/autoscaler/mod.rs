@@ -17,7 +17,7 @@ pub(crate) use pods::start_founders;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Runs as long as the node, unless scaling is off.
+/// Runs the autoscaler until the node stops. Returns at once if scaling is off.
 pub(crate) async fn drive(shell: Rc<Shell>) {
     let config = &shell.shared.config.scaling;
     let Some(mode) = config.mode() else { return };
@@ -116,7 +116,7 @@ fn describe(shell: &Shell, state: State) -> (ScalingState, String) {
     }
 }
 
-/// For `/v1/status`; `None` if scaling is off.
+/// The autoscaler's part of `/v1/status`; `None` if scaling is off.
 pub(crate) fn view(shell: &Shell) -> Option<ScalingView> {
     let scaling = shell.scaling.borrow();
     let nodes_wanted = match scaling.state? {
@@ -133,7 +133,7 @@ pub(crate) fn view(shell: &Shell) -> Option<ScalingView> {
     })
 }
 
-/// For `/metrics`.
+/// Adds the autoscaler's metrics.
 pub(crate) fn expose(shell: &Shell, exposition: &mut Exposition) {
     let wanted = view(shell).and_then(|view| view.nodes_wanted).unwrap_or(0);
     let help = "How many nodes the autoscaler wants; 0 if it is off or another node leads";

@@ -28,8 +28,8 @@ pub(super) fn stateful_set(config: &ScalingConfig) -> Option<&str> {
         .filter(|_| config.mode() == Some(ScalingMode::Apply))
 }
 
-/// For a node without a cluster. A StatefulSet without `replicas` begins with one pod, which would wait for ever for
-/// the other nodes of its `join`.
+/// Starts a pod for each node in `join`, while this node has no cluster yet. A StatefulSet without `replicas` begins
+/// with one pod, which would wait for ever for the others.
 pub(crate) fn start_founders(config: &Config) {
     let Some(name) = stateful_set(&config.scaling) else {
         return;
@@ -43,7 +43,7 @@ pub(crate) fn start_founders(config: &Config) {
     });
 }
 
-/// Runs as long as the node.
+/// Keeps a pod for every member, and deletes the volume claims of nodes that have left, until the node stops.
 pub(super) async fn tend(shell: Rc<Shell>, name: String) {
     let (leavers, mut failure) = (RefCell::new(Leavers::default()), Failure::default());
     let watch = async {
@@ -105,10 +105,10 @@ fn handed_over(shell: &Shell, cluster: &Cluster) -> Vec<NodeId> {
     nodes
 }
 
-/// What this node has seen of those that leave. It is lost at a restart, and their volumes then stay.
+/// What this node has observed of leaving members. A restart loses it, and their volumes then stay.
 #[derive(Debug, Default)]
 struct Leavers {
-    /// Members that had handed everything over at the last look.
+    /// Members that had handed over all their data at the last check.
     empty: BTreeMap<NodeId, Arc<str>>,
     /// Former members whose volumes hold nothing.
     spare: BTreeSet<Arc<str>>,
@@ -138,7 +138,7 @@ impl Leavers {
 pub(super) struct Excess(Option<Instant>);
 
 impl Excess {
-    /// The request that drains the highest ordinals, once after each rest.
+    /// The request that drains the pods with the highest ordinals, once the excess has lasted `scaling.rest_seconds`.
     pub(super) fn check(&mut self, shell: &Shell, state: State) -> Option<ChangeRequest> {
         let (config, ring) = (&shell.shared.config.scaling, shell.shared.ring());
         let copies = ring
@@ -172,7 +172,7 @@ impl Excess {
 struct Failure(Option<String>);
 
 impl Failure {
-    /// True for a success.
+    /// Logs a failure unless it equals the previous one. Returns true for a success.
     fn note(&mut self, result: anyhow::Result<()>) -> bool {
         let failure = result.err().map(|error| format!("{error:#}"));
         if let Some(news) = failure.as_ref().filter(|_| failure != self.0) {

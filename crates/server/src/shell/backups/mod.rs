@@ -19,10 +19,10 @@ use crate::shell::admin::decisions::PROPOSE_EVERY;
 use crate::shell::state::Shell;
 pub use requests::answer;
 
-/// The nodes need a moment to learn that a job has ended, and write until then.
+/// How long other nodes may go on uploading after a job has ended: they need a moment to learn of the end.
 const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
 
-/// Runs as long as the node.
+/// Begins scheduled backups and takes part in every job, until the node stops.
 pub async fn drive(shell: Rc<Shell>) {
     let (mut rings, mut schedule) = (shell.shared.rings(), Schedule::default());
     while !shell.shared.is_draining() {
@@ -40,7 +40,7 @@ pub async fn drive(shell: Rc<Shell>) {
             tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
             continue;
         }
-        // The node's other groups may still elect their leaders.
+        // Wait for readiness: the node's other Raft groups may still be electing their leaders.
         let is_ready = || shell.engine.borrow().node().readiness().is_ok();
         if is_turn
             && is_ready()
@@ -90,7 +90,8 @@ async fn follow(shell: &Shell, begun: &Job) {
     }
 }
 
-/// The end of a restore drops its hidden buckets. Its tables are in the pool, and one node gives them up.
+/// Cleans up after a failed restore. Its hidden buckets are dropped when the job ends, but its DynamoDB tables lie in
+/// the tables' bucket, so one node must delete them.
 async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
     let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
     let has_failed =
@@ -104,7 +105,8 @@ async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
     }
 }
 
-/// One node deletes what a backup has written that failed or was cancelled. What it misses, the next backup deletes.
+/// Deletes the files of a backup that failed or was cancelled, if this node is the one chosen for that. The next backup
+/// deletes any files that it misses.
 async fn discard_files(shell: Rc<Shell>, number: u64) {
     let cluster = cluster(&shell);
     let Some((job, Some(_))) = cluster.backups().last(JobKind::Backup) else {
@@ -144,14 +146,14 @@ fn now_ms(shell: &Shell) -> u64 {
     shell.shared.agreed_wall(shell.shared.clock.now()).0
 }
 
-/// It may get lost.
+/// Proposes a change of the job once. The proposal may get lost.
 fn propose(shell: &Shell, number: u64, change: JobChange) {
     if !shell.shared.is_draining() {
         shell.engine.borrow_mut().propose(Command::Job { number, change });
     }
 }
 
-/// Proposes a change again and again.
+/// Proposes a change of the job repeatedly, until the future is dropped.
 async fn insist(shell: &Shell, number: u64, change: JobChange) -> std::convert::Infallible {
     loop {
         propose(shell, number, change.clone());

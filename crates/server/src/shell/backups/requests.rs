@@ -96,7 +96,8 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
     .await
 }
 
-/// The target knows only that a backup was sound when it was made. The cluster also knows its last verification.
+/// Lists the backups at the target. The target records only that a backup was valid when it was made, so a later failed
+/// verification is added from the cluster state.
 async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
     let cluster = cluster(shell);
     let own = save::folder_of(&cluster);
@@ -229,7 +230,7 @@ async fn cancel(shell: &Shell) -> Result<BackupJob, Problem> {
         .ok_or_else(|| refused("it is too late: the job has ended, or has replaced its buckets"))
 }
 
-/// The cluster, if a job can begin.
+/// The cluster state, or the reason why no job can begin now.
 async fn idle_cluster(shell: &Shell) -> Result<Arc<Cluster>, Problem> {
     need_majority(shell).await?;
     let cluster = cluster(shell);
@@ -275,7 +276,7 @@ async fn begin(shell: &Shell, cluster: &Cluster, job: Job) -> Result<BackupJob, 
     let is_ours = |job: &BackupJob| job.number > number && *job.backup == *id && job.began_at == began_at;
     match verdict {
         Ok(_) => shown(shell, is_ours).await,
-        // The verdict may be that on a repeated proposal.
+        // The refusal may be the verdict on a retry of a proposal that has succeeded, so look for the job.
         Err(problem) if problem.code == Code::RingChanged => {
             let other = || {
                 Problem::new(
@@ -289,7 +290,7 @@ async fn begin(shell: &Shell, cluster: &Cluster, job: Job) -> Result<BackupJob, 
     }
 }
 
-/// A job, once this node acts on all that its group has decided.
+/// Finds a job, after waiting until this node has applied all that the cluster group has decided.
 async fn shown(shell: &Shell, is_it: impl Fn(&BackupJob) -> bool) -> Result<BackupJob, Problem> {
     let epoch = shell.engine.borrow().node().group().cluster().epoch();
     until(shell, DECISION_TIME_MAX, |_| cluster(shell).epoch() >= epoch).await;
@@ -301,7 +302,7 @@ pub(super) async fn fingerprint(shell: &Shell) -> Result<u64, Problem> {
     with_settings(shell, archive::fingerprint).await
 }
 
-/// Reads their files off the node's thread.
+/// Runs `read` on the backup settings. It reads the files that they name, so it runs off the node's thread.
 async fn with_settings<T: Send + 'static>(
     shell: &Shell,
     read: fn(&BackupConfig) -> torc_backup::Result<T>,

@@ -37,7 +37,7 @@ struct Task<'a> {
     progress: Arc<Mutex<Progress>>,
 }
 
-/// Returns once the task is no longer this node's to do.
+/// Runs task number `at` of a job. Returns when the task is done or reassigned, or the node stops.
 pub(super) async fn run(shell: &Shell, cluster: &Arc<Cluster>, number: u64, at: usize) {
     let job = running(cluster, number).expect("its duty comes from it");
     let progress = Arc::new(Mutex::new(Progress {
@@ -153,7 +153,8 @@ impl Task<'_> {
         created.await.map_err(refused)
     }
 
-    /// The cluster group changes no bucket's replication while that bucket moves.
+    /// Gives the tables' bucket the copies and groups that the plan asks for. It retries, because the cluster group
+    /// refuses to change a bucket's replication while that bucket moves.
     async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
         let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.time_max());
         let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);
@@ -225,7 +226,8 @@ impl Task<'_> {
         self.decide_command(make).await.map_err(refused)
     }
 
-    /// The same for any command, unless none is needed. Making it may take seconds.
+    /// Has the cluster group decide the command that `make` builds, if it builds one. Building may take seconds, so it
+    /// runs off the node's thread.
     async fn decide_command(
         &self,
         make: impl Fn(&Cluster) -> Option<Command> + Clone + Send + 'static,

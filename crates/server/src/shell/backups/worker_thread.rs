@@ -1,4 +1,4 @@
-//! Runs work on the target on a thread of low priority, and hands its commands to the core.
+//! Runs work on the backup target on a low-priority thread, and passes the work's commands to the core.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::shell::engine::bursts::TURN_INPUTS_MAX;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::state::Shell;
 
-/// The work ends when this is dropped. It waits for the target and for buckets with `patience`.
+/// Runs `work`, which is cancelled when the returned future is dropped. `time_max` bounds each of its waits for the
+/// target or for a bucket.
 pub(super) async fn run<T: Send + 'static>(
     shell: &Shell,
     time_max: Duration,
@@ -46,7 +47,7 @@ pub(super) async fn run<T: Send + 'static>(
             }
         });
         drop(sender.send(done));
-        // A folder may hang.
+        // Don't wait for blocking tasks: one may be stuck on a network folder.
         runtime.shutdown_background();
     };
     let lost = || Error::Refused("the node has no thread for the task; see its log".into());
@@ -56,7 +57,7 @@ pub(super) async fn run<T: Send + 'static>(
     result.await.map_err(|_| lost())?
 }
 
-/// Until the worker is gone.
+/// Passes the worker's commands to the core until the worker ends.
 async fn forward(shell: &Shell, mut asked: mpsc::UnboundedReceiver<Ask>) {
     let mut asks = Vec::new();
     while asked.recv_many(&mut asks, TURN_INPUTS_MAX / 4).await > 0 {

@@ -1,5 +1,5 @@
-//! Who is at the other end of one client connection, from its first byte on: a stranger with ten seconds to show a key,
-//! then a user for as long as that key and its grants last.
+//! Authentication of one client connection. It begins unauthenticated, with ten seconds to show a key. It then acts as
+//! that key's user for as long as the key and its grants last.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -26,7 +26,8 @@ pub struct Caller {
     pub is_tls: Cell<bool>,
     /// The task that closes the connection unless it shows a key.
     authentication_timer: RefCell<Option<AbortHandle>>,
-    /// The credential with which it was last served, and its entry among those that lack a key or TLS.
+    /// The credential with which the connection was last served, and its entry among the insecure clients, if it is
+    /// one.
     served: RefCell<Option<(Credential, Option<Connected>)>>,
 }
 
@@ -40,22 +41,23 @@ impl Caller {
         }
     }
 
-    /// Who a Redis client is. An HTTP client says so in each request, so this is who it is without a key.
+    /// The connection's identity. A Redis client changes it by `AUTH`. An HTTP client sends its key with each request,
+    /// so this is who it is without one.
     pub fn identity(&self) -> Rc<Identity> {
         Rc::clone(&self.identity.borrow())
     }
 
-    /// It has shown a key, or has gone: the limits on strangers no longer apply.
+    /// Lifts the limits on unauthenticated connections, because this one has shown a key or has ended.
     pub fn stop_authentication_timer(&self) {
         if let Some(task) = self.authentication_timer.take() {
             task.abort();
         }
     }
 
-    /// Acts on a change of the users.
+    /// Updates the connection's identity after a change of users or keys.
     ///
     /// # Errors
-    /// Who it was: the connection must be closed.
+    /// The former identity, if its key or a grant was revoked. The connection must then be closed.
     pub fn follow(&self, keyring: &Keyring) -> Result<(), Rc<Identity>> {
         let new = keyring.renew(&self.identity()).cloned();
         let stays = new.is_some();
@@ -71,7 +73,8 @@ fn is_of_this_machine(address: SocketAddr) -> bool {
 }
 
 impl Security {
-    /// Gives a connection this identity. If that is a stranger's, its time begins, unless it runs already.
+    /// Gives a connection this identity. If that is unauthenticated, starts the timer for showing a key, unless it runs
+    /// already.
     pub fn identify(&self, client: &Rc<Client>, identity: Identity) {
         let caller = &client.caller;
         let is_unauthenticated = identity.rights == Rights::Stranger;
@@ -93,7 +96,8 @@ impl Security {
         caller.authentication_timer.replace(Some(task.abort_handle()));
     }
 
-    /// Whose key this is. A wrong one is logged, but neither it nor the name that came with it, which may be a key.
+    /// The identity that a key belongs to. A wrong key is audited, but without the key and without the user name, which
+    /// may be a key by mistake.
     pub fn authenticate(
         &self,
         client: &Client,
@@ -115,7 +119,7 @@ impl Security {
         self.is_secured() && is_exposed(client) && !self.allows(Allow::PlainClients)
     }
 
-    /// Notes that a connection is served as somebody, if it lacks a key or TLS.
+    /// Records a connection among the insecure clients, if it is served without a key or without TLS.
     pub fn note_served(&self, client: &Client, who: &Identity) {
         let served = &mut *client.caller.served.borrow_mut();
         if served
@@ -142,7 +146,7 @@ impl Security {
     }
 }
 
-/// True if what it sends crosses a network unencrypted.
+/// True if what the client sends crosses a network unencrypted.
 fn is_exposed(client: &Client) -> bool {
     !client.caller.is_tls.get() && !is_of_this_machine(client.address())
 }

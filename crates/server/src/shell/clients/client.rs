@@ -26,12 +26,12 @@ use crate::shell::clients::memory_budget::{MemoryShare, OWN_BYTES};
 
 /// A client that has read this much of its replies is making progress.
 const PROGRESS_BYTES: usize = 64 << 10;
-/// While memory is short, it has to take at least one part in this many of what it holds.
+/// While memory is short, a client makes progress only by reading one part in this many of the memory that it holds.
 const PROGRESS_PARTS: usize = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum State {
-    /// Nothing was asked.
+    /// No request is under way.
     Idle,
     /// A request has begun to arrive.
     Sending,
@@ -39,7 +39,7 @@ pub enum State {
     Waiting,
     /// The client has not read its answers.
     Reading,
-    /// It waits for other clients: it has subscribed or watches, or its command blocks.
+    /// The client waits for other clients: it has subscribed or watches, or its command blocks.
     Listening,
 }
 
@@ -62,9 +62,9 @@ impl State {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
     Never,
-    /// Once what it asked is answered.
+    /// It ends once its pending requests are answered.
     Answered,
-    /// Now, because it timed out; with a last error message if one can still be sent.
+    /// It ends now because it timed out, with a last error message if one can still be sent.
     Late,
 }
 
@@ -72,25 +72,25 @@ pub enum Ending {
 #[derive(Debug)]
 pub struct Client {
     pub caller: Caller,
-    /// It is to be closed at once, whatever is under way.
+    /// The connection is to be closed at once, whatever is under way.
     is_cut: Cell<bool>,
     address: SocketAddr,
     outcomes: RefCell<Vec<(Ticket, Outcome)>>,
     waker: RefCell<Option<Waker>>,
     sleeps: Cell<bool>,
     state: Cell<State>,
-    /// Rounds since it entered its state or last made progress.
+    /// Timeout rounds since the connection entered its state or last made progress.
     rounds: Cell<u32>,
     /// Reply bytes read since then.
     read_bytes: Cell<usize>,
     ending: Cell<Ending>,
     /// The number under which its blocking command waits: in the engine, or in its shard's channel.
     pub blocked: Cell<Option<u32>>,
-    /// Its answer is a stream of events, so it is not idle between them.
+    /// The response is a watch's stream of events, so the connection is not idle between them.
     pub is_watching: Cell<bool>,
-    /// It came in at the Redis or the memcached port.
+    /// The connection came in at the Redis or the memcached port.
     pub is_of_redis: Cell<bool>,
-    /// It ends with the replies to its next command or pipeline.
+    /// The connection ends after the replies to its next command or pipeline.
     pub has_last_command: Cell<bool>,
     wakes_next_round: Cell<bool>,
     share: MemoryShare,
@@ -124,7 +124,7 @@ impl Client {
 
     /// Delivers an outcome, which counts against the client's memory from now on, and wakes the connection's task.
     pub fn put(&self, ticket: Ticket, outcome: Outcome) {
-        // Nothing else is under way beside a blocking command.
+        // A blocking command is the only one under way, so any outcome ends the block.
         self.blocked.set(None);
         self.share.holds_more(read_bytes(&outcome));
         self.outcomes.borrow_mut().push((ticket, outcome));
@@ -203,7 +203,7 @@ impl Client {
         }
     }
 
-    /// Restarts its timeout in the same state: another request has arrived.
+    /// Restarts the timeout without changing the state, because the connection has made progress.
     pub fn restart_timeout(&self) {
         self.rounds.set(0);
         self.read_bytes.set(0);
@@ -226,12 +226,12 @@ impl Client {
         matches!(self.state.get(), State::Idle | State::Listening) && self.rounds.get() > 0
     }
 
-    /// How much the connection may hold in memory; it has to ask before it reads.
+    /// How many bytes the connection may hold. It must check this before it reads.
     pub fn may_hold(&self) -> usize {
         self.share.may_hold()
     }
 
-    /// Notes how much memory it holds.
+    /// Sets how many bytes the connection holds.
     pub fn holds(&self, bytes: usize) {
         self.share.holds(bytes);
     }
@@ -249,7 +249,7 @@ impl Client {
     /// As [`Self::end`], but a busy Redis client may send one more command or pipeline. That could be on its way, and
     /// some libraries resend nothing; they do look for the end of the connection before they send.
     pub fn send_away(&self) {
-        // The first round may have ended just after its last reply.
+        // One idle round still counts as busy: it may have ended just after the last reply.
         let is_busy = self.state() == State::Waiting || (self.state() == State::Idle && self.rounds.get() <= 1);
         if self.is_of_redis.get() && is_busy {
             self.has_last_command.set(true);
@@ -277,7 +277,7 @@ impl Client {
         .await;
     }
 
-    /// Waits for something before the first request; `None` if the connection has to end first.
+    /// Awaits `work` outside a request, such as a TLS handshake; `None` if the connection has to end first.
     pub async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = pin!(work);
         let mut turn = |context: &mut Context<'_>| match work.as_mut().poll(context) {
@@ -297,7 +297,7 @@ impl Client {
         let rounds = self.rounds.get() + 1;
         self.rounds.set(rounds);
         let state = self.state.get();
-        // A silent connection gives back the buffers that it had kept for more.
+        // Wake a connection that has just fallen silent, so that it frees the buffers that it has kept.
         if self.wakes_next_round.take() || (rounds == 1 && self.is_silent() && self.share.is_taken()) {
             self.wake();
         }
@@ -321,7 +321,7 @@ impl Client {
     }
 }
 
-/// What was read for an outcome. A field that a command names many times was read once.
+/// The bytes of memory that an outcome's values take. A hash field that a command names many times counts once.
 pub fn read_bytes(outcome: &Outcome) -> usize {
     let found = outcome.found_bytes();
     if found > OWN_BYTES
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
     use torc_host::config::LimitsConfig;
 
-    /// A connection, and how many rounds it may stay as it is.
+    /// How many rounds a connection may stay in its state; `None` if it does not time out.
     fn rounds(client: &Client, clients: &Clients, is_short: bool) -> Option<u32> {
         (0..100).find(|_| client.pass_round(clients, is_short).is_some())
     }

@@ -27,7 +27,7 @@ pub struct MemoryBudget {
     /// The memory that the rest of the node leaves.
     spare: AtomicUsize,
     taken: AtomicUsize,
-    /// The part of it that holds bodies whose signature is not verified yet.
+    /// The part of `taken` that holds bodies whose signature is not verified yet.
     unverified: AtomicUsize,
     refused: AtomicU64,
 }
@@ -86,7 +86,8 @@ impl MemoryBudget {
     }
 }
 
-/// One body of those that share a quarter of the budget, so that strangers can't take all of it.
+/// A request body whose signature is not verified yet. All such bodies share a quarter of the budget, so that
+/// unauthenticated clients can't take all of it.
 #[derive(Debug)]
 pub struct Unverified<'a> {
     budget: &'a MemoryBudget,
@@ -94,7 +95,7 @@ pub struct Unverified<'a> {
 }
 
 impl Unverified<'_> {
-    /// Sets its length, unless that exceeds the quarter.
+    /// Grows the body to this length. Returns false if that would exceed the quarter.
     pub fn grow_to(&self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(OWN_BYTES + self.taken.get());
         let grow = |all: usize| Some(all + more).filter(|all| *all <= self.budget.max() / 4);
@@ -121,8 +122,8 @@ impl Drop for Unverified<'_> {
 pub struct MemoryShare {
     pub(super) clients: Arc<Clients>,
     taken: Cell<usize>,
-    /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it
-    /// yet.
+    /// The value of `taken` when an outcome last arrived, which the connection may keep even if the budget is spent: a
+    /// read reserved memory for that outcome, and may not have released it yet.
     granted: Cell<usize>,
 }
 
@@ -143,7 +144,7 @@ impl MemoryShare {
         OWN_BYTES + budget.max().saturating_sub(of_others).max(self.granted.get())
     }
 
-    /// Sets the connection's total.
+    /// Sets how many bytes the connection holds in all.
     pub fn holds(&self, bytes: usize) {
         let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);
         let taken = self.taken.replace(due);
@@ -166,7 +167,7 @@ impl MemoryShare {
         }
     }
 
-    /// What it has taken, if the budget is short; otherwise 0.
+    /// The bytes taken from the shared budget, if that is short; otherwise 0.
     pub fn due_while_short(&self) -> usize {
         if self.clients.memory_budget.is_short() {
             self.taken.get()
@@ -175,7 +176,7 @@ impl MemoryShare {
         }
     }
 
-    /// True if it holds more than its own allowance.
+    /// True if the connection holds more than its own allowance.
     pub fn is_taken(&self) -> bool {
         self.taken.get() > 0
     }

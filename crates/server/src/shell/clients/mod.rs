@@ -37,32 +37,31 @@ const ADMINISTRATORS_ON_TOP: usize = 8;
 #[derive(Debug)]
 pub struct Clients {
     max: AtomicUsize,
-    /// The memory that all of them may hold.
+    /// The memory that all connections may hold together.
     pub memory_budget: MemoryBudget,
-    /// Their timeouts.
     pub timeouts: Timeouts,
-    /// What they have subscribed to.
+    /// The clients' pub/sub subscriptions.
     pub channels: Arc<Channels>,
-    /// All that Redis connections share.
+    /// The state that the RESP frontend shares between connections. It also has the request counts of all protocols.
     pub resp: Arc<Shared>,
     /// By shard, the subscribers that are behind and wait for their turn.
     pub behind: Box<[Turns]>,
-    /// How many wait in a blocking command.
+    /// How many clients wait in a blocking command.
     pub blocked: AtomicU64,
-    /// How many watch a bucket.
+    /// How many clients watch a bucket.
     pub watchers: AtomicU64,
-    /// By this, Redis clients tell one start of a node from another.
+    /// The `run_id` of `INFO`, by which Redis clients tell one start of a node from another.
     pub run_id: String,
     next_id: AtomicU64,
     accepted: AtomicU64,
     refused: AtomicU64,
-    /// Ended because they took too long, by the state in which they did.
+    /// How many connections have timed out, indexed by the [`State`] that they were in.
     timed_out: [AtomicU64; State::ALL.len()],
-    /// By shard.
+    /// The number of open connections, by shard.
     open: Box<[AtomicUsize]>,
     /// Redis clients by number, with their addresses and names.
     redis: Mutex<BTreeMap<u64, (String, String)>>,
-    /// The users of those that have authenticated.
+    /// The users of the Redis clients that have authenticated, by client id.
     users: Mutex<BTreeMap<u64, Arc<str>>>,
 }
 
@@ -111,7 +110,7 @@ impl Clients {
         }
     }
 
-    /// The same, with client ids from this node's range.
+    /// Takes client ids from this node's range.
     pub fn of_node(self, node: NodeId) -> Self {
         let range = u64::from(node.0.saturating_sub(1)) % ID_RANGES;
         self.next_id.store(range * IDS_PER_NODE + 1, Ordering::Relaxed);
@@ -132,7 +131,7 @@ impl Clients {
         self.admit_to(self.least_busy(), self.max())
     }
 
-    /// The same for a caller at the admin socket, which the first shard serves.
+    /// Admits a caller at the admin socket, even a little beyond the limit. The first shard serves it.
     pub fn admit_administrator(self: &Arc<Self>) -> Option<Admitted> {
         self.admit_to(0, self.max() + ADMINISTRATORS_ON_TOP)
     }
@@ -161,7 +160,7 @@ impl Clients {
 
     /// A publisher waits until the subscribers that are behind have had their turn.
     pub async fn let_subscribers_pass(&self) {
-        // Those that it has just woken get in line first.
+        // Yield, so that the subscribers that the publisher has just woken get in line first.
         tokio::task::yield_now().await;
         for line in &self.behind {
             line.let_pass().await;

@@ -8,17 +8,15 @@ use torc_host::config::Config;
 
 use crate::shell::budget::Budget;
 
-/// Listeners, the log, signals, the runtime and what libraries open.
+/// Descriptors for listeners, the log, signals, the runtime and what libraries open.
 const NODE_FILES: usize = 64;
 const FILES_OF_A_SHARD: usize = 8;
-/// A connection, the one that replaces it, and attempts under way.
+/// Descriptors for one peer: its connection, the one that replaces it, and attempts under way.
 const FILES_OF_A_PEER: usize = 4;
 /// With fewer clients than this a node is useless.
 const CONNECTIONS_MIN: usize = 16;
 
-/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, of
-/// the address that has most of those. So neither idle sockets nor one machine's flood keep a member out. If all have
-/// said it, the new one is closed.
+/// The most callers at the peer port that have no reply yet. Each takes a file descriptor.
 pub const INBOUND_HANDSHAKES_MAX: usize = 64;
 
 /// Raises the limit of open files as far as the system allows.
@@ -29,7 +27,7 @@ pub fn raise_files_limit() {
         current: limit.maximum.or(limit.current.max(Some(10_240))),
         ..limit
     };
-    // If that is refused, the old limit counts.
+    // If the system refuses, the old limit applies.
     let _ = setrlimit(Resource::Nofile, raised);
 }
 

@@ -68,7 +68,7 @@ impl AsyncWrite for TrackedStream {
         self.stream.is_write_vectored()
     }
 
-    /// hyper flushes once it has written all that it had.
+    /// hyper flushes once it has written the whole response, so a flush ends the state `Reading`.
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         if self.client.state() == State::Reading {

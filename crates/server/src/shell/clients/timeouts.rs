@@ -13,7 +13,8 @@ pub const ROUND: Duration = Duration::from_secs(1);
 /// While memory is short, the timeouts of a connection that holds shared memory are divided by this.
 const SHORT_PART: u32 = 10;
 
-/// Clients that block or subscribe have no deadline. TCP keepalive probes begin after this much silence.
+/// TCP keepalive probes begin after this much silence. They find dead clients that block or subscribe, which have no
+/// timeout.
 pub const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
 /// The limits, in rounds.

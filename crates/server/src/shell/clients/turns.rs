@@ -26,7 +26,7 @@ const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 /// takes many times that.
 pub const LEAD_BYTES_MAX: usize = 256 << 10;
 
-/// The operations that a subscriber counts for the messages that wait for it. With none it needs no turn.
+/// How many operations a subscriber's waiting messages count as. With 0 it needs no turn.
 pub fn operations_of_messages(bytes: usize) -> usize {
     if bytes <= UNCOUNTED_BYTES_MAX {
         return 0;
@@ -34,7 +34,7 @@ pub fn operations_of_messages(bytes: usize) -> usize {
     bytes.div_ceil(OPERATION_BYTES).min(OPERATIONS_MAX)
 }
 
-/// Connections of one shard that wait, in the order in which they came.
+/// A first-in, first-out line of one shard's connections that wait for their turn.
 #[derive(Debug)]
 pub struct Turns(Semaphore);
 
@@ -65,12 +65,12 @@ impl Turns {
 pub struct Wait(Option<JoinHandle<()>>);
 
 impl Wait {
-    /// Begins to wait, unless it has begun.
+    /// Begins to wait for a turn, unless the connection waits already.
     pub fn begin(&mut self, turn: impl Future<Output = ()> + 'static) {
         self.0.get_or_insert_with(|| spawn_local(turn));
     }
 
-    /// Ready if it does not wait, or no longer.
+    /// Ready once the connection is not waiting.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if let Some(task) = &mut self.0 {
             let _ = ready!(Pin::new(task).poll(context));

@@ -30,7 +30,7 @@ pub struct Burst {
 }
 
 impl Burst {
-    /// The core has taken an input.
+    /// Notes that the core has taken an input, which begins a burst or extends it.
     pub fn note_input(&self, now: Time) {
         self.has_grown.set(true);
         if self.since.get().is_none() {
@@ -39,12 +39,12 @@ impl Burst {
         }
     }
 
-    /// When its first input came.
+    /// When the burst's first input came; `None` between bursts.
     pub fn since(&self) -> Option<Time> {
         self.since.get()
     }
 
-    /// True if its first input has waited long enough.
+    /// True if the burst has reached its maximum length.
     pub fn is_long(&self, now: Time) -> bool {
         self.since.get().is_some_and(|since| now.0 >= since.0 + BURST_US_MAX)
     }

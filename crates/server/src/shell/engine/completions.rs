@@ -46,7 +46,7 @@ impl Completions {
         }
     }
 
-    /// Hands what arrives to the engine, for ever.
+    /// Hands the store's replies and changes of health to the engine, until the node stops.
     pub async fn deliver(&self, engine: &RefCell<Engine>) {
         let mut replies = Vec::new();
         loop {

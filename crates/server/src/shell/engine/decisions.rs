@@ -13,12 +13,12 @@ use crate::shell::engine::notices::name;
 
 type Verdict = Result<Answer, Refusal>;
 
-/// The commands that requests of this node wait for.
+/// The proposals whose verdicts this node's requests are waiting for.
 #[derive(Debug, Default)]
 pub struct Decisions {
     awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
-    /// Buckets that were created since the last look, which follows each change of the ring. They may be gone again by
-    /// then.
+    /// Buckets created since the last call of `take_created`, which follows each change of the ring. They may have been
+    /// dropped again by then.
     created: Vec<(BucketId, Arc<str>)>,
 }
 

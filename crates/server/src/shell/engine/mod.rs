@@ -47,7 +47,8 @@ use pubsub::DeliveryQueue;
 use subscriptions::RemoteClients;
 use waiters::{Slab, Subject, Waiter, Waiting, may_block};
 
-/// How often the clients' memory budget is recomputed, and the store is told whether there are any, in milliseconds.
+/// How often the clients' memory budget is recomputed, and the store is told whether clients are active, in
+/// milliseconds.
 const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
@@ -57,7 +58,6 @@ pub struct Engine {
     store: Store,
     /// The connections to the other nodes.
     pub links: Links,
-    /// Request metrics.
     pub measures: RequestMeasures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
@@ -86,8 +86,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer
-    /// than `slow_ms` are logged; 0 logs none.
+    /// Wraps a node that has just been created, and carries out its first effects, which are in `out`.
     pub fn new(mut node: Node, store: Store, mut links: Links, shared: &Arc<SharedState>, out: Outbox) -> Self {
         let (clock, budget) = (shared.clock, Budget::of(&shared.config));
         node.set_backlog_bytes_max(budget.backlog());
@@ -127,11 +126,11 @@ impl Engine {
         engine
     }
 
-    /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first
+    /// Reads the clocks and updates the memory budget for reads. Call it at the start of every turn, before the first
     /// input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
-        // Many tasks may run before the one that ends the burst. The disk need not wait for them.
+        // Many tasks may run before the one that ends the burst, so a long burst's commits are written now.
         if self.burst.is_long(self.now.time) {
             self.store.write_out();
         }
@@ -196,7 +195,7 @@ impl Engine {
 
     /// Runs a command that arrived at `since` on another thread, which could not try the in-memory fast path itself.
     pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
-        // That path reserves no memory, and the other thread keeps whatever it is handed.
+        // Skip the fast path while memory is short: it reserves none, and the other thread keeps whatever it is handed.
         if self.shared.clients.memory_budget.is_short() {
             self.update_memory_budget();
             return self.request_of(command, waiter, since);
@@ -239,7 +238,7 @@ impl Engine {
         self.run_effects();
     }
 
-    /// Nobody waits for the blocking command of this number any more.
+    /// Cancels the blocking command with this number, for which nobody waits any more.
     pub fn abandon(&mut self, number: u32) {
         self.begin_turn();
         self.step(Input::Abandon(RequestId(u64::from(number))));
@@ -250,13 +249,13 @@ impl Engine {
         self.step(Input::Publish { channel, message });
     }
 
-    /// Subscriptions or connections of this node's clients have changed.
+    /// Tells the core that subscriptions or connections of this node's clients have changed.
     pub fn change_subscriptions(&mut self, changes: Vec<Change>) {
         self.begin_turn();
         self.step(Input::Presence(changes));
     }
 
-    /// This node is about to stop: all nodes send clients to another one from now on.
+    /// Makes all nodes send Sentinel and Cluster clients elsewhere, because this node is about to stop.
     pub fn withdraw(&mut self) {
         self.begin_turn();
         self.step(Input::Withdraw);
@@ -281,7 +280,7 @@ impl Engine {
         }
     }
 
-    /// Bytes have come from a peer, and all its whole messages were handed over.
+    /// Tells the core that bytes are arriving from a peer, and that all its complete messages were handed over.
     pub fn arriving(&mut self, from: NodeId) {
         self.step(Input::Arriving { from });
     }
@@ -305,12 +304,12 @@ impl Engine {
         true
     }
 
-    /// A connection to a peer came up or went away.
+    /// Tells the core that the connection to a peer came up or went down.
     pub fn peer(&mut self, node: NodeId, up: bool) {
         self.step(Input::Peer { node, up });
     }
 
-    /// This node is about to stop: the others give their commands to other replicas from now on.
+    /// Makes the other nodes give their commands to other replicas, because this node is about to stop.
     pub fn leave(&mut self) {
         self.begin_turn();
         self.step(Input::Leave);
@@ -324,7 +323,7 @@ impl Engine {
         }
     }
 
-    /// Asks the nodes of all consistent buckets what they know. Their answers come later.
+    /// Asks the replicas of all consistent buckets for their status. Their answers come later.
     pub fn poll_groups(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtGroups);
@@ -342,13 +341,13 @@ impl Engine {
         self.step(Input::Snapshot(snapshot));
     }
 
-    /// An operator wants the cluster group founded anew without these members.
+    /// Founds the cluster group anew without these members, on an operator's order.
     pub fn rescue(&mut self, lost: Vec<NodeId>) {
         self.begin_turn();
         self.step(Input::Rescue(lost));
     }
 
-    /// What this node has measured of itself.
+    /// Gives the core this node's resource usage, which gossip spreads.
     pub fn set_usage(&mut self, usage: Usage) {
         self.node.set_usage(usage);
     }
@@ -373,7 +372,7 @@ impl Engine {
         self.node.set_scrub_period_ms(period_ms);
     }
 
-    /// A store effect is answered.
+    /// Hands the core a reply of the store, also for the other operations that the same reply answers.
     pub fn stored(&mut self, token: Token, reply: StoreReply) {
         for other in self.store.answered(token, &reply) {
             let reply = reply.clone();
@@ -383,7 +382,8 @@ impl Engine {
         self.run_effects();
     }
 
-    /// The store's health has changed.
+    /// Logs a change of the store's health, such as a full disk, and passes it to the core, which then refuses or
+    /// accepts writes.
     pub fn store_health(&mut self, health: StoreHealth) {
         if health != self.health {
             notices::store_health(self.health, health);
@@ -452,7 +452,7 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    // A node of an older release lets its clients publish there.
+                    // Clients may not publish on Sentinel's channels, but a node of an older release lets them.
                     Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
                     Effect::Published { channel, message } if channel == torc_redis::CLIENTS_CHANNEL => {
                         self.shared.clients.resp.mailboxes.on_message(&message);
@@ -502,7 +502,7 @@ impl Engine {
                 let (op, attempt) = (reply.op, 0);
                 self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {
-                // Short, so it is accepted however long the queue is.
+                // The substitute is short, so it is accepted however long the queue is.
                 let unknown = Envelope {
                     message: Message::ForwardReply(without_answer(reply.op)),
                     ..envelope.clone()
@@ -537,7 +537,7 @@ impl Engine {
                 slow_requests::note(&self.shared, request, &waiting, took_us / 1_000, &outcome);
             }
         }
-        // The client accounts for what it receives, and needs that part of the budget back.
+        // From here on the client accounts for the outcome's memory, so the reads' share must release it first.
         self.share.holds(self.node.read_budget_taken());
         waiting.waiter.answer(outcome);
         self.update_memory_budget();

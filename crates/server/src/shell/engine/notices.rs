@@ -35,7 +35,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             "the leader lacks acknowledged writes that this node has, since a disk has gone back in time: they are \
              lost, and this node copies the leader's records"
         ),
-        // Every new node begins so. Where something was lost, another line says that.
+        // Every new node begins with a rebuild, so this is no warning. If data were lost, another line says so.
         Notice::Rebuilding { bucket } => tracing::info!(
             bucket = name_of(*bucket),
             "this node asks the other replicas for their records"
@@ -118,7 +118,7 @@ fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &R
     let peer = name(ring, node);
     let reason = match reason {
         Reason::Unheard => "it was not heard of yet".to_owned(),
-        // Nobody had suspected it.
+        // The peer was never suspected, so there is no change to explain.
         Reason::Heard => return tracing::info!(peer, "a peer is alive"),
         Reason::HeardAgain => "it is heard again".to_owned(),
         Reason::Returned => "it has started anew, or says that it is not dead".to_owned(),
@@ -164,7 +164,7 @@ pub fn store_health(before: StoreHealth, after: StoreHealth) {
     }
 }
 
-/// A member's name, or its number if it is none.
+/// A member's name, or its id in hex if it is not in the ring.
 pub fn name(ring: &Ring, node: NodeId) -> String {
     ring.member(node)
         .map_or_else(|| format!("{:08x}", node.0), |member| member.name.to_string())

@@ -25,17 +25,18 @@ const WAITED_STEPS_MAX: usize = 1 << 28;
 const DELIVERY_STEPS: usize = 64;
 /// The bytes that a queued message counts beyond its own.
 const OVERHEAD: usize = 64;
-/// All that one job may publish fits. Further messages are dropped, as on a full link.
+/// The most bytes that may wait, which is enough for all that one job may publish. Further messages are dropped, as on
+/// a full link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 pub struct DeliveryQueue {
     clients: Arc<Clients>,
     steps: Cell<usize>,
-    /// What was delivered to subscribers that were behind, since the last wait for them.
+    /// Bytes delivered to lagging subscribers since the queue last waited for them.
     lead_bytes: Cell<usize>,
     /// All steps of matching so far.
     matched: Cell<u64>,
-    /// Messages that not all patterns were tried on.
+    /// How many messages were not matched against all patterns.
     unmatched: Cell<u64>,
     /// Messages dropped because the queue was full.
     dropped: Cell<u64>,
@@ -48,7 +49,7 @@ pub struct DeliveryQueue {
 struct Waiting {
     channel: Box<[u8]>,
     message: Box<[u8]>,
-    /// The steps of matching when it came.
+    /// The value of `matched` when the message was queued.
     since: u64,
 }
 
@@ -68,12 +69,12 @@ impl DeliveryQueue {
         }
     }
 
-    /// What waits here, and what subscribers have not read.
+    /// Bytes that wait in this queue, or that subscribers have not read.
     pub fn bytes(&self) -> usize {
         self.waiting_bytes.get() + self.clients.channels.unread_bytes()
     }
 
-    /// The node's thread begins a turn.
+    /// Resets the budget of matching steps, at the start of each turn of the node's thread.
     pub fn begin_turn(&self) {
         self.steps.set(0);
     }
@@ -106,7 +107,7 @@ impl DeliveryQueue {
         }
     }
 
-    /// Delivers what waits, for ever.
+    /// Delivers the queued messages, a turn's worth at a time, until the node stops.
     pub async fn deliver_queued(self: Rc<Self>) {
         loop {
             self.wake.notified().await;
@@ -128,7 +129,7 @@ impl DeliveryQueue {
         self.steps.get() < TURN_STEPS_MAX && !self.is_ahead()
     }
 
-    /// True if subscribers are to have their turn first.
+    /// True if delivery must pause until lagging subscribers have had their turn.
     fn is_ahead(&self) -> bool {
         self.lead_bytes.get() >= LEAD_BYTES_MAX && !self.is_crowded()
     }

@@ -9,7 +9,7 @@ use torc_core::model::outcome::Outcome;
 use crate::shell::clients::{Clients, MemoryShare, OWN_BYTES, read_bytes};
 use crate::shell::system::queues::{BatchQueue, TurnBatch};
 
-/// An outcome for a slot.
+/// An outcome for the waiter in one slot of the shard's slab.
 #[derive(Debug)]
 pub struct SlotOutcome {
     pub slot: u32,
@@ -36,12 +36,12 @@ impl Returns {
         }
     }
 
-    /// The command of a slot blocks, and has this number in the engine.
+    /// Notes that the command of a slot blocks, and has this number in the engine.
     pub fn blocks_as(&self, slot: u32, number: u32) {
         self.blocked.borrow_mut().insert(slot, number);
     }
 
-    /// Leaves an outcome for a slot.
+    /// Queues an outcome for the shard.
     pub fn put(&self, slot: u32, outcome: Outcome) {
         self.blocked.borrow_mut().remove(&slot);
         let bytes = read_bytes(&outcome);

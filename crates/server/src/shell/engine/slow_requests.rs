@@ -1,4 +1,4 @@
-//! Slow requests: each gets a line in the log, and the last ones are kept for `GET /v1/slow`.
+//! Slow requests: each gets a line in the log, and the most recent are kept for `GET /v1/slow`.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use torc_txn::Language;
 use crate::shell::engine::waiters::Waiting;
 use crate::shell::shared::SharedState;
 
-/// A request took longer than `slow_ms`.
+/// Logs and keeps a request that took longer than `slow_ms`.
 pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
     let (subject, client) = (&waiting.subject, waiting.waiter.client());
     let verdict = Verdict::of(outcome, subject.language.unwrap_or(torc_redis::Redis::ID));
@@ -52,7 +52,8 @@ pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms
     });
 }
 
-/// A command was slow in total, though none of its parts may have been.
+/// Logs and keeps a Redis command that ran as several requests and was slow in total, though none of those may have
+/// been.
 pub fn note_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, took_ms: u64) {
     let (operation, bucket) = (scope.command, name_of(shared, scope.bucket));
     tracing::warn!(%client, operation, bucket = bucket.as_deref(), took_ms, "slow request, in parts");

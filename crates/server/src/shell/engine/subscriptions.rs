@@ -1,5 +1,6 @@
-//! Client presence: passes this node's subscriptions and connections to the core, and what the core learns about the
-//! other nodes' to all shards.
+//! Replication of the subscription registry: passes this node's subscriptions and connections to the core, and what the
+//! core learns about the other nodes' to all shards. It also keeps the topology that Sentinel and Cluster clients are
+//! told.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub async fn tell_peers(engine: &RefCell<Engine>, shared: &SharedState) {
     }
 }
 
-/// What the engine remembers between the core's effects.
+/// What the engine remembers of the core's reports about other nodes' clients and about the topology.
 #[derive(Debug, Default)]
 pub struct RemoteClients {
     /// The last known primary.
@@ -48,7 +49,7 @@ impl RemoteClients {
         }
     }
 
-    /// Applies a peer's update to the counts.
+    /// Applies a peer's update to the subscription registry.
     pub fn on_update(&mut self, update: Update, shared: &SharedState) {
         if shared.clients.channels.roster.on_update(update) {
             return;

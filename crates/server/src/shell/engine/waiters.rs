@@ -22,7 +22,7 @@ use crate::shell::engine::returns::Returns;
 pub enum Waiter {
     /// To a client's connection on this thread, which may have ended.
     Client(Rc<Client>, Ticket),
-    /// To whoever waits in a slot of another shard, for the client at this address.
+    /// To the waiter in a slot of another shard.
     Shard {
         returns: Rc<Returns>,
         slot: u32,
@@ -42,7 +42,7 @@ impl Waiter {
         }
     }
 
-    /// Notes that its command blocks, and can be abandoned under this number until it is answered.
+    /// Notes that the waiter's command blocks, and can be abandoned under this number until it is answered.
     pub fn blocks_as(&self, number: u32) {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
@@ -74,13 +74,13 @@ pub fn may_block(command: &Command) -> bool {
 #[derive(Debug)]
 pub struct Waiting {
     pub waiter: Waiter,
-    /// For the metrics.
+    /// The kind of request, for the metrics.
     pub operation: Operation,
-    /// When it came.
+    /// When the request arrived.
     pub started: Time,
-    /// It may wait for other clients, so its time says nothing about the node.
+    /// The command may wait for other clients, so its duration says nothing about the node.
     pub may_block: bool,
-    /// For the log.
+    /// What the log says of the request if it is slow.
     pub subject: Subject,
 }
 
@@ -92,9 +92,9 @@ pub struct Subject {
     pub key: Option<Bytes>,
     /// The client's id for the request.
     pub client_id: Option<ClientRequestId>,
-    /// How many there are.
+    /// How many commands the request has.
     pub commands: usize,
-    /// That of its job, in a consistent bucket.
+    /// The language of the request's job, in a consistent bucket.
     pub language: Option<LanguageId>,
 }
 
@@ -123,8 +123,8 @@ impl Subject {
     }
 }
 
-/// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch
-/// the next slot.
+/// Waiters, each under a small number. Numbers are reused in the order in which they were freed, which lets the
+/// processor prefetch the next entry.
 #[derive(Debug)]
 pub struct Slab<T> {
     slots: Vec<Option<T>>,

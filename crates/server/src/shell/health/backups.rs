@@ -19,13 +19,14 @@ use super::{Report, now, on_thread, uptime_ms};
 use crate::shell::state::Shell;
 use crate::shell::state::health::BackupTargetHealth;
 
-/// How often the key, the credentials and a folder are looked at.
+/// How often the key, the credentials and a target that is a folder are checked.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
-/// Requests to S3 cost money. So it is asked for a minute after each backup, and then only at every so many looks.
+/// Requests to S3 cost money. So S3 is asked at each check for a minute after a backup, and then only at every
+/// `CHECKS_BETWEEN_REQUESTS`th.
 const CHECKS_AFTER_A_BACKUP: u64 = 6;
 const CHECKS_BETWEEN_REQUESTS: u64 = 60;
 
-/// Runs as long as the node, if it has a target.
+/// Checks the backup target periodically, until the node stops. Returns at once if no target is configured.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
     let config = &shell.shared.config.backup;
     let (mut last_backup, mut checks) = (None, 0);
@@ -45,7 +46,7 @@ pub(super) async fn watch_target(shell: Rc<Shell>) {
             Ok(found) => found,
             Err(_) => {
                 shell.health.borrow_mut().target.why_unusable = Some(format!("{} gives no answer", config.to));
-                // No second thread gets stuck on a folder that hangs.
+                // Keep waiting for this check, so that no second thread gets stuck on a folder that hangs.
                 checking.await
             }
         };
@@ -58,7 +59,8 @@ pub(super) async fn watch_target(shell: Rc<Shell>) {
 }
 
 impl BackupTargetHealth {
-    /// Looks at this machine's files, and with a cluster also at what the target has of that. It may block.
+    /// Checks the key and the credentials. If `cluster` is given, also checks that the target has its last good backup.
+    /// It may block.
     fn check(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
         self.why_unusable = archive::why_unusable(config);
         if let Some(cluster) = cluster.filter(|_| self.why_unusable.is_none()) {
@@ -144,7 +146,8 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     }
 }
 
-/// Only the last backup's number is known, so after a failed one the dates have to tell.
+/// True if a good backup is newer than the last verification. Only the last backup's job number is known, so if that
+/// one has failed, the dates are compared.
 fn has_good_backup_since_verification(backups: &Backups) -> bool {
     match (backups.last(JobKind::Backup), backups.last(JobKind::Verification)) {
         (Some((backup, None)), Some((check, _))) => backup.number > check.number,

@@ -16,12 +16,13 @@ use super::on_thread;
 use crate::shell::state::Shell;
 use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
-/// Less than a relayed request may take.
+/// How long a request waits for the checks. It is less than a relayed request may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// A result that nobody has fetched for so long describes the past.
+/// A result that nobody has fetched for this long is stale, and the checks run again.
 const FRESH_FOR: Duration = Duration::from_secs(5);
 
-/// The settings with which a cluster behaves alike, whichever node leads or is asked. None is a secret.
+/// The settings that must be equal at all nodes, so that the cluster behaves the same whichever node leads or is asked.
+/// None is a secret.
 const SHARED: [&str; 22] = [
     "allow",
     "backup.endpoint",

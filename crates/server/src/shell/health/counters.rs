@@ -1,5 +1,5 @@
-//! Findings that follow from how counters rise: failing requests, shed load, damage, dropped log lines. A task reads
-//! the counters every second.
+//! The task that reads the node's counters every second, for the findings that follow from how they rise: failing
+//! requests, shed load, damage, dropped log lines.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::shell::state::Shell;
 
 const READ_EVERY: Duration = Duration::from_secs(1);
 const SLOW_US: u64 = 100_000;
-/// The others take as long as their data are large.
+/// The operations that count for the finding about slow requests. The duration of the others grows with their data.
 const TIMED: [Operation; 6] = [
     Operation::Get,
     Operation::View,
@@ -23,7 +23,7 @@ const TIMED: [Operation; 6] = [
     Operation::Call,
 ];
 
-/// Runs as long as the node.
+/// Reads the counters every second, until the node stops.
 pub(super) async fn watch(shell: Rc<Shell>) {
     loop {
         let (reading, now) = (read(&shell), now(&shell).time);

@@ -17,11 +17,11 @@ use crate::shell::state::Shell;
 const DAY_MS: u64 = 86_400_000;
 /// A backlog may grow for so long before that is a finding.
 const GROWTH_MS_MAX: u64 = 3_600_000;
-/// The expiry sweep has no pause and no rate.
+/// The remedy for a backlog of the expiry sweep, which unlike other background work can be neither paused nor paced.
 const SWEEP_REMEDY: &str = "Look for slow disks and stuck locks in the consistent buckets that this node leads. \
                             Otherwise split the busiest of them, and add nodes.";
 const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
-/// A node that has just started gets so long to finish a scrub.
+/// How long after its start a node may lack a finished scrub before that is a finding.
 const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
 
 pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {

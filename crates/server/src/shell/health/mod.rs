@@ -1,6 +1,7 @@
 //! A node's findings: what is wrong with it and its cluster now. Their kinds are in `torc_frontends::findings`.
 //!
-//! Most are read off the node's state when somebody asks. Those about counters and files need a task that watches.
+//! Most findings are derived from the node's state when somebody asks. Those about counters and the backup target come
+//! from periodic tasks.
 
 mod backups;
 pub mod checkup;
@@ -30,7 +31,7 @@ use crate::shell::state::Shell;
 pub struct Report {
     /// The most severe first.
     pub findings: Vec<Finding>,
-    /// A sentence for each. Scripts match on them, so their words stay from release to release.
+    /// One sentence for each finding. Scripts match on these, so their wording must not change between releases.
     pub warnings: Vec<String>,
 }
 
@@ -43,20 +44,20 @@ impl Report {
         findings.into_iter().for_each(|finding| self.add(finding));
     }
 
-    /// For a finding whose warning says more than its cause.
+    /// Adds a finding whose warning says more than its cause.
     fn add_worded(&mut self, warning: String, finding: Finding) {
         self.warnings.push(warning);
         self.findings.push(finding);
     }
 }
 
-/// Starts the tasks that watch, which run as long as the node.
+/// Starts the periodic checks, which run as long as the node.
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
 
-/// Keys are named only if these rights may read them.
+/// The node's current findings. They name a key only if `rights` may read it.
 pub fn report(shell: &Shell, rights: &Rights) -> Report {
     let mut report = Report::default();
     cluster::check(shell, &mut report);
@@ -100,8 +101,8 @@ fn check_security(shell: &Shell, report: &mut Report) {
     }
 }
 
-/// Runs work that may hang on a thread of its own; `None` if there is none. The runtime's own threads would keep a
-/// node from stopping.
+/// Runs work that may hang on a thread of its own; `None` if no thread could be started. On the runtime's blocking
+/// threads it would keep the node from stopping.
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("torc-checkup".into());
@@ -109,7 +110,7 @@ async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static)
     result.await.ok()
 }
 
-/// The time that a test has injected.
+/// How far a test has moved the findings' clocks forward, by fault injection.
 fn age_ms(shell: &Shell) -> u64 {
     u64::from(shell.faults.borrow().age_seconds.unwrap_or(0)) * 1_000
 }
@@ -127,7 +128,8 @@ fn uptime_ms(shell: &Shell) -> u64 {
     shell.shared.started.elapsed().as_millis() as u64 + age_ms(shell)
 }
 
-/// For `/metrics`: a series for each finding and subject, and one of 0 for each kind that has none.
+/// Adds the metric `torc_finding`: a series of 1 for each finding and subject, and one of 0 for each kind that has
+/// none.
 pub fn expose(shell: &Shell, exposition: &mut Exposition) {
     let findings = report(shell, &Rights::Stranger).findings;
     let mut series = Vec::new();

@@ -7,6 +7,11 @@ use crate::shell::admin::securing;
 use crate::shell::state::Shell;
 use crate::shell::system::systemd;
 
+/// How often a node that has never been ready checks whether it is.
+const READY_CHECK_EVERY: Duration = Duration::from_millis(100);
+/// How often the status shown by systemd is brought up to date.
+const SHOW_EVERY: Duration = Duration::from_millis(500);
+
 /// Whether this node is ready; if not, what it waits for.
 pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.shared.is_draining() {
@@ -20,16 +25,13 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
         None => why,
     };
     shell.engine.borrow().node().readiness().map_err(with_reason)?;
-    // The Redis port would learn of it a moment later. A client that has waited for readiness must find a primary
-    // there.
+    // Refresh the topology now, not at the core's next check: a Sentinel client that has waited for readiness must find
+    // a primary at the Redis port.
     if shell.shared.discovery().waits_for().is_some() {
         shell.engine.borrow_mut().refresh_topology();
     }
     Ok(())
 }
-
-/// How often a node that has never been ready checks whether it is.
-const READY_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Logs once that the node is ready, which is later than when it begins to serve.
 pub async fn log_when_ready(shell: Rc<Shell>) {
@@ -38,8 +40,6 @@ pub async fn log_when_ready(shell: Rc<Shell>) {
     }
     tracing::info!("the node is ready");
 }
-
-const SHOW_EVERY: Duration = Duration::from_millis(500);
 
 /// Shows the answer of `/readyz` in `systemctl status` whenever it changes.
 pub async fn show_readiness(shell: Rc<Shell>) {

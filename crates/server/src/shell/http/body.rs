@@ -38,8 +38,8 @@ pub(super) fn refuse(head: &Parts, reply: HttpReply, rest: Incoming, is_begun: b
     response
         .headers_mut()
         .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    // A client that waits for `100 Continue` has its answer. Any other is still sending, and closing a connection with
-    // unread bytes resets it, which can lose the answer.
+    // A client that waits for `100 Continue` sends nothing more. Any other is still sending, so its body is drained:
+    // closing a connection with unread bytes resets it, which can lose the answer.
     if !rest.is_end_stream() && (is_begun || !head.headers.contains_key(header::EXPECT)) {
         tokio::task::spawn_local(tokio::time::timeout(LINGER_TIME_MAX, discard(rest)));
     }
@@ -83,8 +83,8 @@ pub(super) async fn read(
         if read + data.len() > limit {
             break Why::TooLarge;
         }
-        // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget
-        // allows.
+        // So far the piece is only in hyper's buffer, which every connection has. It is kept, and more is read, only if
+        // the budget allows.
         if !fits_budget(client, read + data.len(), unverified).await {
             break Why::NoMemory;
         }

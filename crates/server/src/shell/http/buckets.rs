@@ -1,4 +1,5 @@
-//! `GET /v1/buckets`, and `GET /v1/buckets/ddb.NAME`. The catalog knows the buckets; for tables the pool is asked.
+//! `GET /v1/buckets`, and `GET /v1/buckets/ddb.NAME`. Buckets come from the catalog. DynamoDB's tables are listed by a
+//! call to the tables' bucket.
 
 use std::rc::Rc;
 
@@ -17,7 +18,7 @@ use crate::shell::http::dynamodb::operations::outcome;
 use crate::shell::http::over_budget;
 use crate::shell::shards::Shard;
 
-/// Operators list buckets when something is down, so the pool may not keep them waiting.
+/// How long a listing waits for the tables' bucket. It is short, because operators list buckets when something is down.
 const TABLES_WAIT_MS: u32 = 2_000;
 
 #[derive(Deserialize)]
@@ -54,10 +55,10 @@ pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpRe
     over_budget(false)
 }
 
-/// A table or a global index, which the caller may see.
+/// Describes a table or a global index. The route has checked that the caller may see it.
 pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> HttpReply {
     let ring = shard.ring();
-    // A job for a pool that was never used would create it.
+    // Send no job unless the tables' bucket exists: the first job would create it.
     let pool = ring.catalog().iter().find(|bucket| bucket.id == POOL_ID);
     let pool = pool.map(|pool| BucketView::of(pool, &ring));
     drop(ring);
@@ -82,7 +83,7 @@ pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> Htt
     }
 }
 
-/// Each has the pool's copies and storage.
+/// The visible tables and indexes, each shown with the copies and the storage of the tables' bucket.
 async fn tables(
     shard: &Shard,
     client: &Rc<Client>,

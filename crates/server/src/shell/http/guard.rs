@@ -15,11 +15,13 @@ use crate::shell::shared::SharedState;
 pub struct Passed {
     pub who: Identity,
     pub is_audited: bool,
-    /// It is one of the few that a stranger may make. Its connection is closed after it, before its time is up.
+    /// The request is one of the few that need no key. Its connection is closed after it, before the timer for
+    /// authentication cuts it.
     pub is_last: bool,
 }
 
-/// The request as the audit log names it. Somebody may have put a key into its query, or in place of a key's id.
+/// The request as the audit log names it. The query and a malformed key id are left out, since somebody may have put a
+/// key there.
 pub fn action(head: &Parts) -> String {
     let path = head.uri.path();
     match path

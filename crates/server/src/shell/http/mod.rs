@@ -43,7 +43,7 @@ use crate::shell::shards::Shard;
 use crate::shell::system::random;
 use body::{Unread, Why, read, refuse};
 
-/// What hyper reads at once; a head can't be longer. Every connection may hold as much.
+/// The most that hyper reads at once, which also bounds a request's head. Every connection may hold this much.
 const READ_BYTES_MAX: usize = 32 << 10;
 /// When a client that was refused for lack of memory should retry, in milliseconds.
 const RETRY_AFTER_MS: u32 = 100;
@@ -73,7 +73,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, proto
                 Ending::Never => false,
                 // A node that stops does not wait for the rest of a request.
                 Ending::Answered => client.state() == State::Sending && shard.shared.is_draining(),
-                // It has been told by now.
+                // The poll above has sent the timeout's error, if one could be sent.
                 Ending::Late => true,
             };
             if polled.is_pending() && must_end {
@@ -124,7 +124,8 @@ async fn answer(
     request: Request<Incoming>,
     protocol: Protocol,
 ) -> Response<Either<Full<Bytes>, StreamBody<watch::Events>>> {
-    // Its first bytes may have come while the client still read the answer before.
+    // The stream has not set this state if the request's first bytes came while the client still read the previous
+    // answer.
     client.enter(State::Sending);
     let (head, body) = request.into_parts();
     let mut response = match protocol {
@@ -140,7 +141,7 @@ async fn answer(
             }
             Err(problem) => response = respond(counted_refusal(shard, &head, problem.reply())),
         }
-        // The connection has the watch's key by now.
+        // Close the connection: it has taken the watch's identity, which later requests must not inherit.
         response
             .headers_mut()
             .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -157,7 +158,8 @@ async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
         None if shard.shared.config.console
             && let Some(file) = pages::answer(&head.method, head.uri.path(), Host::Node) =>
         {
-            // The files hold no data and need no key. A stranger's connection ends after one, as after a probe.
+            // The console's files hold no data and need no key. At a secured node the connection ends after one, as it
+            // does after a probe.
             if shard.shared.security.is_secured() || !body.is_end_stream() {
                 return refuse(head, file, body, false);
             }
@@ -182,7 +184,7 @@ async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: 
         }
     };
     if passed.is_last {
-        // Its body, if it has one, is never held.
+        // The body of a request without a key is never held in memory.
         let (reply, _) = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
         return refuse(head, reply, body, false);
     }
@@ -245,7 +247,7 @@ fn counted_refusal(shard: &Shard, head: &Parts, reply: HttpReply) -> HttpReply {
     reply
 }
 
-/// With the watch whose events are to be its body.
+/// Routes and runs a request. If it opens a watch, also returns that watch, whose events become the reply's body.
 async fn reply(
     shard: &Shard,
     client: &Rc<Client>,
@@ -272,7 +274,7 @@ async fn reply(
     ) {
         Route::Answer(reply) => counted_refusal(shard, head, reply),
         Route::Watch(watch) => {
-            // So the connection is closed when the key or one of its grants is revoked.
+            // Giving the connection this identity closes it when the key or one of its grants is revoked.
             security.identify(client, who.clone());
             return (Watch::head(), Some(watch));
         }
@@ -307,10 +309,11 @@ async fn reply(
                 (security.audit).refused(Refusal::Forbidden, who, client.address(), &action, &problem.message);
             }
             let (may_change, operation) = (command.may_write(), Operation::of(&command));
-            // A connection has one request at a time: its number says nothing.
+            // An HTTP connection has one request at a time, so any ticket will do.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
             let outcome = client.outcome().await;
-            // A batch is answered with 200, whatever became of its operations.
+            // A batch is answered with 200 whatever became of its operations, so their verdict is counted from the
+            // outcome.
             let of_parts = match operation {
                 Operation::Batch => Verdict::of(&outcome, Redis::ID),
                 _ => Verdict::Done,

@@ -20,10 +20,11 @@ use crate::shell::shards::watch_hub::{self, Calls, Member};
 
 pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
+/// Produces the events of one watch.
 struct WatchStream {
     calls: Calls,
     member: Rc<Member>,
-    /// Its own reader, while it is behind.
+    /// The watcher's own reader of the feed, while it is behind the hub.
     reader: Option<Watcher>,
     is_over: bool,
 }
@@ -31,7 +32,7 @@ struct WatchStream {
 /// Turns the feed on, and checks the revision.
 ///
 /// # Errors
-/// The answer to the request.
+/// Why the watch can't begin, as the answer to its request.
 pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Result<Events, Problem> {
     let (bucket, shared) = (watch.bucket, &shard.shared);
     let calls = Calls {
@@ -108,7 +109,7 @@ impl WatchStream {
         }
     }
 
-    /// Reads one page, and joins the hub if that has not come further.
+    /// Reads one page of the feed, and joins the hub unless the hub is still ahead.
     async fn catch_up(&mut self) -> Result<(), Problem> {
         let (calls, member) = (&self.calls, &self.member);
         let shard = &calls.shard;

@@ -25,6 +25,7 @@ pub fn hide_store(config: &Config) {
     }
 }
 
+/// Opens the store, and acts on `--rebuild`.
 pub fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {
     let options = config.store_options();
     let open = || {

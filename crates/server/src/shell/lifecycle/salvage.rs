@@ -10,7 +10,8 @@ use torc_store::Opened;
 /// Closes the store and replaces its tables if they are damaged.
 pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
     drop(store);
-    // In a quorum, a replica with holes would answer "not found" for acknowledged writes.
+    // A salvaged replica lacks records. Beside other replicas it would count in quorums, and answer "not found" for
+    // acknowledged writes.
     let has_others = metadata::known(&boot).is_some_and(|(own, cluster)| cluster.living().any(|(id, _)| id != own));
     ensure!(
         !has_others,

@@ -58,7 +58,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     let security = Security::start(&config)?;
-    // Bind first: a port that is in use must not cost an actor epoch.
+    // Bind before opening the store: a start that fails for a port in use must not cost an actor epoch.
     let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
     let mut opened = open_store::open(&config, &completions, rebuild)?;

@@ -22,8 +22,8 @@ const LEAVE_TIME: Duration = Duration::from_millis(100);
 /// closed.
 const MOVE_TIME: Duration = Duration::from_millis(500);
 
-/// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its
-/// groups over first, so that they move once, to the next leader.
+/// Makes all nodes name another primary to Sentinel and Cluster clients. If such clients follow this node, it keeps
+/// serving until they have moved. It hands over its Raft groups first, so that they move only once, to the next leader.
 pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     let shared = &shell.shared;
     let engine = || shell.engine.borrow_mut();
@@ -41,9 +41,9 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
 }
 
-/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. At most one more
-/// pipeline is read from a client, or those that ask on and on would keep the node from ending. Each step has a part of
-/// the time: what the other nodes wait for leaves, however slow a client or one of them is.
+/// Lets the requests of clients and of other nodes finish, and ends all connections. At most one more pipeline is read
+/// from a client, or a busy one would keep the node from stopping. Each step has its own part of `time_max`, so the
+/// replies that other nodes wait for are sent however slow a client or a peer is.
 pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     let clients = &shell.shared.clients;
     shell.shared.enter(Stage::Draining);
@@ -58,7 +58,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
         wait_while(others_know, || has_a_group_to_hand_over(engine().node())).await;
         tokio::time::sleep(LEAVE_TIME).await;
     }
-    // Those whose client has gone are finished too.
+    // Wait also for requests whose client has gone.
     wait_while(clients_go, || {
         let is_busy = clients.open() > 0 || shards.in_flight() > 0 || engine().requests_in_flight() > 0;
         is_busy || engine().node().admission().forwarded > 0

@@ -20,7 +20,7 @@ use outgoing::Outgoing;
 
 /// A reply to a read counts as long from this size: Torc is tuned for values under 10 KB.
 const LONG_ANSWER_BYTES: usize = 16 << 10;
-/// Reads of one peer that wait until earlier answers have left: as many as it ever has in flight.
+/// The most reads of one peer that may be postponed, which is as many as it ever has in flight.
 const POSTPONED_MAX: usize = 16_384;
 /// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old
 /// still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
@@ -39,7 +39,7 @@ const SCRATCH_BYTES_MAX: usize = 4 << 20;
 pub struct LinkFaults {
     /// Peers whose messages are dropped.
     pub cut: BTreeSet<NodeId>,
-    /// Only those that this node sends.
+    /// `cut` drops only the messages that this node sends, not those that it receives.
     pub one_way: bool,
     /// The share of sent messages that is lost, 0 to 1.
     pub drop: f64,
@@ -54,7 +54,7 @@ pub struct LinkStats {
     pub connections: u64,
     /// Messages queued.
     pub messages: u64,
-    /// Their bytes.
+    /// Bytes of the messages queued.
     pub bytes: u64,
     /// Messages that found no connection.
     pub unsent: u64,
@@ -78,7 +78,7 @@ pub struct LinkReport {
 #[derive(Debug, Default)]
 struct Link {
     outgoing: Option<Rc<Outgoing>>,
-    /// Of the current connection.
+    /// How the current connection is protected.
     security: Option<LinkSecurity>,
     /// The log has said that secrets are withheld from this connection.
     has_warned: bool,
@@ -92,7 +92,7 @@ pub struct Links {
     queue_bytes_max: usize,
     /// What all queues may hold together.
     shared_bytes_max: usize,
-    /// Connections whose writers may sleep while messages wait.
+    /// Connections with newly queued messages, whose writers `write_out` has yet to wake.
     gathered: Vec<Rc<Outgoing>>,
     scratch: BytesMut,
     faults: LinkFaults,
@@ -102,8 +102,8 @@ pub struct Links {
 }
 
 impl Links {
-    /// No peers yet. More than `queue_bytes_max` unsent bytes end a connection; what clients cause is
-    /// refused before.
+    /// Starts without peers. A connection with more than `queue_bytes_max` unsent bytes is ended; messages that clients
+    /// cause are refused before that.
     pub fn new(queue_bytes_max: usize, seed: u64) -> Self {
         Self {
             links: BTreeMap::new(),
@@ -140,7 +140,7 @@ impl Links {
         }
     }
 
-    /// These are the peers from now on. Connections to others end once what is queued for them has left.
+    /// Replaces the set of peers. Connections to former peers end once their queues are empty.
     pub fn set_peers(&mut self, peers: impl Iterator<Item = NodeId>) {
         let mut former = std::mem::take(&mut self.links);
         self.links = peers.map(|id| (id, former.remove(&id).unwrap_or_default())).collect();
@@ -158,8 +158,8 @@ impl Links {
         self.faults.cut.contains(&node)
     }
 
-    /// A connection came up; one that was there is closed. Returns what to write on the new one, and whether an old one
-    /// was replaced; `None` if the node is no member, or this node ends.
+    /// Registers a new connection to a peer, and gives up the old one. Returns the new send queue, and whether there
+    /// was an old connection; `None` if the node is no member, or this node is stopping.
     pub fn connect(&mut self, node: NodeId) -> Option<(Rc<Outgoing>, bool)> {
         let link = self.links.get_mut(&node).filter(|_| !self.is_ending)?;
         let outgoing = Rc::new(Outgoing::default());
@@ -184,7 +184,7 @@ impl Links {
         self.links.get(&node)?.security.filter(|_| self.is_connected(node))
     }
 
-    /// A connection ended. True if it was the current one, so that the peer is now unreachable.
+    /// Registers the end of a connection. True if it was the current one, so that the peer is now unreachable.
     pub fn disconnect(&mut self, node: NodeId, outgoing: &Rc<Outgoing>) -> bool {
         let Some(link) = self.links.get_mut(&node) else {
             return false;
@@ -213,7 +213,7 @@ impl Links {
         connected.map(|link| *link.0).collect()
     }
 
-    /// Every connection ends once what is queued for it has been written and read.
+    /// Makes every connection end once its queue has been written and read.
     pub fn finish(&mut self) {
         let connections = self.links.values().filter_map(|link| link.outgoing.as_ref());
         connections.for_each(|outgoing| outgoing.finish());
@@ -263,7 +263,7 @@ impl Links {
             }
             let bytes_max = bytes_max(&envelope.message, self.scratch.len(), self.usable_bytes(*node));
             let Some(link) = self.links.get_mut(node) else { continue };
-            // One that was given up is still there until its task has noticed.
+            // A connection that was given up stays registered until its task has noticed.
             let Some(outgoing) = link.outgoing.as_ref().filter(|outgoing| !outgoing.is_given_up()) else {
                 link.stats.unsent += 1;
                 continue;
@@ -308,8 +308,8 @@ impl Links {
         refused
     }
 
-    /// Sends a frame that is no message of the core, behind all that clients wait for. False if there is no connection,
-    /// or its queue is long.
+    /// Sends a frame that is no message of the core, at background urgency. False if there is no connection, or its
+    /// queue is long.
     pub fn send_frame(&mut self, to: NodeId, frame: &[u8]) -> bool {
         let (is_lost, bytes_max) = (self.is_lost(to), self.usable_bytes(to) / 2);
         let outgoing = self.links.get(&to).and_then(|link| link.outgoing.as_ref());
@@ -376,7 +376,7 @@ impl Links {
         postponed.pop_front().map(|(_, envelope)| Resumed::Read(envelope))
     }
 
-    /// True if messages from this node are dropped: this node ends, or a test wants it.
+    /// True if messages from `node` are dropped, because this node is stopping or a fault is injected.
     pub fn is_deaf_to(&self, node: NodeId) -> bool {
         self.is_ending || (!self.faults.one_way && self.faults.cut.contains(&node))
     }
@@ -386,7 +386,7 @@ impl Links {
         self.faults = faults;
     }
 
-    /// Every peer: whether it has a connection, its counters, and its unsent bytes.
+    /// The state of the link to every peer.
     pub fn stats(&self) -> impl Iterator<Item = LinkReport> {
         self.links.iter().map(|(&peer, link)| LinkReport {
             peer,
@@ -405,20 +405,20 @@ impl Links {
 /// What became of a read that may have to wait.
 #[derive(Debug)]
 pub enum Postponed {
-    /// It may be answered now.
+    /// The message may be handled now.
     No(Box<Envelope>),
-    /// It is kept.
+    /// The read is queued for later.
     Yes,
-    /// Too many wait already: the operation that asked, and which of its reads it was, are to be refused.
+    /// Too many reads wait already, so this one is to be refused. It carries the read's operation and attempt.
     Full(OpId, u16),
 }
 
 /// A read that has waited.
 #[derive(Debug, PartialEq)]
 pub enum Resumed {
-    /// It may be answered now.
+    /// The read may be answered now.
     Read(Box<Envelope>),
-    /// It has waited so long that the operation that asked, and which of its reads it was, are to be refused.
+    /// The read has waited too long, and is to be refused. It carries the read's operation and attempt.
     TooLate(OpId, u16),
 }
 
@@ -428,17 +428,17 @@ pub enum Resumed {
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
         Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
-        // Repairs, which nobody waits for: anti-entropy finds what is not repaired now.
+        // Nobody waits for a repair: anti-entropy finds what is not repaired now.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
         Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
             Some(queue_bytes_max / 4 * 3)
         }
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
-        // A snapshot is asked for again.
+        // A refused piece of a snapshot is asked for again.
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
-        // A call is sent again, and a published message comes at most once.
+        // Refusing is safe: a call is sent again, and a published message is promised at most once.
         Message::Consistent(message) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
-        // A peer that misses a change copies the table.
+        // A peer that misses a change copies the whole subscription registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
         | Message::ForwardReply(_)
@@ -456,7 +456,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
     }
 }
 
-/// True if so much waits that the next read had better wait too: half of what answers to reads may take.
+/// True if the queue is so long that further reads are postponed: at half of what long read replies may fill.
 fn is_crowded(outgoing: &Outgoing, queue_bytes_max: usize) -> bool {
     outgoing.len() > queue_bytes_max / 8
 }

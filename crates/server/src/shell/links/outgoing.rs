@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use torc_core::base::time::Time;
 use torc_core::protocol::message::{Envelope, Urgency};
 
-/// What is written at once: a more urgent message waits for no more than this.
+/// The most bytes in one write, unless a single frame is longer. A more urgent message waits for no more than this.
 const SEGMENT_BYTES: usize = 128 << 10;
 
 /// Whole frames of one urgency, in order.
@@ -106,7 +106,7 @@ impl Outgoing {
         self.postponed.borrow_mut()
     }
 
-    /// Bytes that wait.
+    /// The number of queued bytes.
     pub fn len(&self) -> usize {
         self.lanes.borrow().iter().map(|lane| lane.bytes).sum()
     }
@@ -119,13 +119,13 @@ impl Outgoing {
         }
     }
 
-    /// Ends the connection at once. What is being written may never end: the peer may take nothing.
+    /// Ends the connection at once, without waiting for a write under way, which never ends if the peer reads nothing.
     pub fn give_up(&self) {
         self.end.set(End::GivenUp);
         self.given_up.notify_one();
     }
 
-    /// True if it was given up; its task may not have noticed yet.
+    /// True if the connection was given up. Its task may not have noticed yet.
     pub fn is_given_up(&self) -> bool {
         self.end.get() == End::GivenUp
     }
@@ -175,7 +175,7 @@ impl Outgoing {
         self.large_bytes.set(frame.len());
     }
 
-    /// Its bytes; 0 if none waits.
+    /// The length of the queued large frame; 0 if there is none.
     pub fn large_bytes(&self) -> usize {
         self.large_bytes.get()
     }

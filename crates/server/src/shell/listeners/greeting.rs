@@ -1,4 +1,5 @@
-//! The beginning of a client's connection: who calls at the admin socket, and whether a port's first byte is TLS.
+//! The start of a client's connection: checks the account of a caller at the admin socket, and at a secured port tells
+//! TLS from plain text by the first byte.
 
 use std::rc::Rc;
 

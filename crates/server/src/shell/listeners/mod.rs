@@ -19,7 +19,8 @@ use shard_threads::Shards;
 
 /// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
+/// How long the ports stay closed for a removal. If it takes longer, the cluster group can't decide, and operators may
+/// need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
@@ -68,11 +69,12 @@ async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
     let (clients, security) = (&shell.shared.clients, &shell.shared.security);
     loop {
         shards.take(listeners.accept().await);
-        // Strangers that are replaced close in tasks of their own. A burst would fill the users' half before they do.
+        // Evicted unauthenticated connections close in tasks of their own. Yield to those, or a burst of connections
+        // would fill the half that is reserved for users.
         if security.is_secured() && clients.open() >= clients.max() / 2 {
             tokio::task::yield_now().await;
         }
-        // Those on other threads get no turn by that.
+        // Yielding does not help the closing tasks on other threads, so pause for them.
         if security.is_secured() && clients.open() > clients.max() / 4 * 3 {
             sleep(Duration::from_millis(1)).await;
         }

@@ -106,7 +106,8 @@ impl Shards {
         };
         match (admitted, stream) {
             (None, stream) => {
-                // The answer is plain text, of which a client that speaks TLS makes "wrong version number".
+                // The refusal is sent in plain text, which a TLS client reports as "wrong version number". So the log
+                // gives the real reason.
                 if self.first.shared.security.is_secured() && clients.refused().is_power_of_two() {
                     tracing::warn!(
                         refused = clients.refused(),
@@ -149,7 +150,7 @@ impl Shards {
     /// Joins the other shards' threads, which end when the shutdown is over.
     pub fn join(&self) {
         for thread in self.threads.take() {
-            // A panic has ended the process already.
+            // Joining can't fail: a panic would have ended the process.
             drop(thread.join());
         }
     }

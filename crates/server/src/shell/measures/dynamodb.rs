@@ -12,9 +12,9 @@ use crate::shell::measures::requests::{Latency, histogram};
 
 /// Bounds the series. Further tables are not counted until others fall idle.
 const TABLES_MAX: usize = 1_000;
-/// A table that another node has deleted loses its series here too.
+/// A table's series is dropped after this long without a request, since another node may have deleted the table.
 const TABLE_IDLE_MS_MAX: u64 = 3_600_000;
-/// More than there are exceptions. The names come from a peer's reply.
+/// Bounds the error names per operation, which come from a peer's reply. DynamoDB has fewer exceptions than this.
 const ERRORS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ struct OfOperation {
 }
 
 impl DynamoDbMeasures {
-    /// A request was refused before its body was looked at.
+    /// Counts a request that was refused before its body was parsed.
     pub fn refused(&self, target: &str, response: &Response) {
         let name = Operation::of_target(target).map_or("unknown", |operation| operation.name);
         self.counts().operation(name, response);

@@ -49,7 +49,7 @@ impl Exposition {
         self.counters(name, help, vec![(Vec::new(), value)]);
     }
 
-    /// A counter for each of some labels.
+    /// A counter with one series for each set of labels.
     pub fn counters(&mut self, name: &'static str, help: &'static str, series: Vec<(Labels, u64)>) {
         let series = Series::Counter(series);
         self.families.push(Family { name, help, series });
@@ -60,7 +60,7 @@ impl Exposition {
         self.counters_of(name, help, vec![(Vec::new(), value)]);
     }
 
-    /// The same for each of some labels.
+    /// A fractional counter with one series for each set of labels.
     pub fn counters_of(&mut self, name: &'static str, help: &'static str, series: Vec<(Labels, f64)>) {
         let series = Series::CounterOf(series);
         self.families.push(Family { name, help, series });
@@ -71,13 +71,13 @@ impl Exposition {
         self.gauges(name, help, vec![(Vec::new(), value)]);
     }
 
-    /// A gauge for each of some labels.
+    /// A gauge with one series for each set of labels.
     pub fn gauges(&mut self, name: &'static str, help: &'static str, series: Vec<(Labels, f64)>) {
         let series = Series::Gauge(series);
         self.families.push(Family { name, help, series });
     }
 
-    /// A histogram for each of some labels.
+    /// A histogram with one series for each set of labels.
     pub fn histograms(&mut self, name: &'static str, help: &'static str, series: Vec<(Labels, Histogram)>) {
         let series = Series::Histogram(series);
         self.families.push(Family { name, help, series });

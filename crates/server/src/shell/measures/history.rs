@@ -1,4 +1,4 @@
-//! The last ten minutes of requests, second by second: `GET /v1/stats`. A sample is the difference between two readings
+//! The last ten minutes of requests, second by second, for `/v1/stats`. A sample is the difference between two readings
 //! of the counters that `/metrics` has, so a request pays nothing for it.
 
 use std::collections::VecDeque;

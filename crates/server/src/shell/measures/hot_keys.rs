@@ -8,7 +8,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::time::Time;
 use twox_hash::XxHash3_64;
 
-/// Half of the time that is looked back on, in milliseconds.
+/// The time that one sketch covers, in milliseconds.
 const WINDOW_MS: u64 = 30_000;
 /// Counters per row. With four rows, an estimate is too high by more than 0.3 % of all requests once in 55 times.
 const WIDTH: usize = 1 << 10;
@@ -72,7 +72,7 @@ impl Window {
         let entry = || Listed {
             hash,
             bucket,
-            // A slice of a read buffer would keep all of it.
+            // Copied, because a slice would keep the whole read buffer alive.
             key: Bytes::copy_from_slice(key),
             requests,
         };
@@ -103,7 +103,7 @@ pub struct HotKeys {
 }
 
 impl HotKeys {
-    /// A client asks for a key.
+    /// Counts one request for a key.
     pub fn note(&mut self, bucket: BucketId, key: &[u8], now: Time) {
         if now >= self.begun.plus_ms(WINDOW_MS) {
             std::mem::swap(&mut self.younger, &mut self.older);
@@ -146,7 +146,7 @@ impl HotKeys {
     }
 }
 
-/// A row's counter for a hash: sixteen bits of it each.
+/// The index of a hash's counter in each row. Each row uses another sixteen bits of the hash.
 fn columns(hash: u64) -> [usize; ROWS] {
     [hash, hash >> 16, hash >> 32, hash >> 48].map(|bits| bits as usize % WIDTH)
 }

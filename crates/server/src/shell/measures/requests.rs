@@ -17,7 +17,7 @@ pub const LATENCY_BOUNDS_US: [u64; 14] = [
 /// A latency histogram.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Latency {
-    /// Requests of each bucket; the last holds what is above all bounds.
+    /// The requests in each histogram bucket. The last bucket holds those above all bounds.
     pub counts: [u64; LATENCY_BOUNDS_US.len() + 1],
     /// The sum, in microseconds.
     pub sum_us: u64,
@@ -34,15 +34,15 @@ impl Latency {
 /// The counts of several operations together.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
-    /// By verdict.
+    /// The number of requests, indexed by [`Verdict`].
     pub verdicts: [u64; Verdict::ALL.len()],
     pub latency: Latency,
 }
 
-/// Everything that is counted in the shell.
+/// What the engine counts: request latencies, sibling counts and the core's events.
 #[derive(Clone, Debug, Default)]
 pub struct RequestMeasures {
-    /// By operation, from the first byte understood to the answer.
+    /// The time from parsing a request to its answer, indexed by [`Operation`].
     latencies: [Latency; Operation::ALL.len()],
     notices: BTreeMap<&'static str, u64>,
     /// How many siblings reads found, by bucket: 0, 1, 2, up to 10, more.
@@ -50,7 +50,7 @@ pub struct RequestMeasures {
 }
 
 impl RequestMeasures {
-    /// A request was answered.
+    /// Counts an answered request.
     pub fn answered(&mut self, operation: Operation, outcome: &Outcome, took_us: u64) {
         self.latencies[operation as usize].add(took_us);
         if let Outcome::Found(found) = outcome {
@@ -77,7 +77,7 @@ impl RequestMeasures {
         &self.latencies[operation as usize]
     }
 
-    /// The totals of all operations but inspections: the console makes those while it is watched.
+    /// The totals of all operations except inspections, which the console sends by itself while it is open.
     pub fn total(&self, requests: &RequestCounts) -> Totals {
         let mut total = Totals::default();
         for operation in Operation::ALL.into_iter().filter(|it| *it != Operation::Inspect) {

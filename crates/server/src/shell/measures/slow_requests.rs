@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use torc_frontends::http::api::{SLOW_REQUESTS_MAX, SlowRequest};
 
-/// The newest first.
+/// The most recent slow requests, the newest first.
 #[derive(Debug, Default)]
 pub struct SlowRequests(Mutex<VecDeque<SlowRequest>>);
 

@@ -10,12 +10,12 @@ use torc_frontends::http::api::Finding;
 const WINDOW: usize = 10;
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
-/// Fewer may be one person's tries, or the moment in which a leader changes.
+/// The least number of failed requests that is a finding. Fewer may be one person's attempts, or a change of leader.
 const FAILED_REQUESTS_MIN: u64 = 5;
-/// Fewer may be one person's browser.
+/// The least number of refused handshakes that is a finding. Fewer may be one person's browser.
 const REFUSED_HANDSHAKES_MIN: u64 = 3;
 
-/// Counters since the node's start, but for the last two.
+/// One reading of the counters. All but the last two fields count from the node's start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reading {
     pub requests: u64,
@@ -31,7 +31,7 @@ pub struct Reading {
     pub context_entries_pruned: u64,
     pub changes_dropped: u64,
     pub log_lines_dropped: u64,
-    /// Since the last one that succeeded.
+    /// Clients that have refused the certificate since the last successful TLS handshake.
     pub handshakes_refused: u64,
     /// Gossip has stretched its timeouts, since this node may be the slow one.
     pub doubts_itself: bool,
@@ -39,9 +39,9 @@ pub struct Reading {
 
 #[derive(Debug, Default)]
 pub struct Trends {
-    /// The newest first.
+    /// The last `WINDOW` readings, the newest first.
     readings: VecDeque<Reading>,
-    /// The last one of each kind, by its name.
+    /// The latest episode of each kind of finding, by the kind's name.
     episodes: BTreeMap<&'static str, Episode>,
     last_disk_error: Option<Time>,
 }

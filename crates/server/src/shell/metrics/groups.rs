@@ -31,7 +31,7 @@ pub(super) fn groups(node: &Node, exposition: &mut Exposition) {
     let series = |measure: Measure| {
         groups.iter().filter(|group| group.is_founded).filter_map(move |group| {
             let name = node.ring().catalog().bucket(group.bucket)?.label();
-            // A group keeps its first slot for ever.
+            // The first slot identifies a group, since splits never change it.
             let slot = group.slots.map(|slots| ("first_slot", slots.first.to_string()));
             let labels = Vec::from_iter([("bucket", name)].into_iter().chain(slot));
             Some((labels, measure(group, group.copy?, node)))

@@ -1,4 +1,4 @@
-//! The client-facing network layer: listeners, the connections of each protocol, and the threads that serve them.
+//! Sockets: the ports that a node listens on, and the stream type of its connections.
 
 mod neighbours;
 pub mod ports;

@@ -20,7 +20,7 @@ pub fn owner_of(port: u16, config: &Config, cluster: &Cluster) -> Option<String>
     Some(name.to_owned())
 }
 
-/// Only a machine's own addresses can be bound.
+/// True if a host is this machine. Only a machine's own addresses can be bound.
 fn is_of_this_machine(host: &str) -> bool {
     let found = (host, 0).to_socket_addrs();
     found.is_ok_and(|mut addresses| addresses.any(|address| UdpSocket::bind(address).is_ok()))

@@ -45,11 +45,11 @@ pub struct Ports {
     pub clients: Listeners,
 }
 
-/// All that clients connect to.
+/// The listening sockets for clients.
 pub struct Listeners {
     ports: Vec<(TcpListener, Protocol)>,
     admin: Option<AdminSocket>,
-    /// The port that is asked first. It goes round, so that a flood at one keeps no other waiting.
+    /// The index of the port that is polled first. It rotates, so that a flood at one port starves no other.
     first: Cell<usize>,
 }
 
@@ -81,7 +81,7 @@ impl Ports {
 }
 
 impl Listeners {
-    /// Opens the ports of the table.
+    /// Opens the HTTP port and the Redis port.
     ///
     /// # Errors
     /// One is in use; all stay closed.
@@ -91,8 +91,9 @@ impl Listeners {
         Ok(())
     }
 
-    /// Opens the ports of DynamoDB and memcached too, and gives their addresses. Their being taken must not keep an
-    /// upgraded node from serving. They come last, since only the cluster's state says which ports other members need.
+    /// Opens the DynamoDB and memcached ports, and returns their addresses. One that is taken is noted in
+    /// `closed_ports` and is no error, since it must not keep an upgraded node from serving. They are opened last,
+    /// because only the cluster state says which ports other members need.
     pub fn open_later_ports(
         &mut self,
         config: &Config,
@@ -128,7 +129,7 @@ impl Listeners {
         })
     }
 
-    /// Closes them. The admin socket stays.
+    /// Closes the client ports. The admin socket stays open.
     pub fn close_ports(&mut self) {
         self.ports.clear();
     }
@@ -149,12 +150,12 @@ impl Listeners {
         Ok(())
     }
 
-    /// True if nobody but this machine can reach them.
+    /// True if only this machine can reach the client ports.
     pub fn are_local(&self) -> bool {
         (self.ports.iter()).all(|(port, _)| port.local_addr().is_ok_and(|address| address.ip().is_loopback()))
     }
 
-    /// The next client of any of them.
+    /// Accepts the next client, at any port or at the admin socket.
     pub async fn accept(&self) -> Arrival {
         use std::io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
         let mut has_failed = false;
@@ -216,7 +217,7 @@ impl AdminSocket {
 
 impl Drop for AdminSocket {
     fn drop(&mut self) {
-        // The next start removes it otherwise.
+        // If this fails, the next start removes the socket.
         let _ = std::fs::remove_file(&self.path);
     }
 }

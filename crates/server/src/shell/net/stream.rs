@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsStream;
 
-/// What TLS holds at most of encrypted bytes that the socket has not taken.
+/// The most encrypted bytes that TLS buffers while the socket takes no more.
 const TLS_UNSENT_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Stream {
         }
     }
 
-    /// The memory that is taken by what was written and still needs a flush. Without TLS there is no such thing.
+    /// The memory held by bytes that were written and still need a flush. Only TLS buffers any.
     pub fn unsent_bytes(&self) -> usize {
         match self {
             Self::Tls(tls) if tls.get_ref().1.wants_write() => TLS_UNSENT_BYTES_MAX,
@@ -52,7 +52,7 @@ impl Stream {
         }
     }
 
-    /// Waits until a read would not, or soon will not.
+    /// Waits until the stream is probably readable.
     pub fn poll_read_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
         match self {
             Self::Tcp(socket) => socket.poll_read_ready(context),

@@ -10,7 +10,7 @@ use torc_store::FsyncFault as StoreFault;
 use crate::shell::links::LinkFaults;
 use crate::shell::state::Shell;
 
-/// Replaces the whole set.
+/// Replaces all injected faults with these.
 ///
 /// # Errors
 /// If a name is not a peer's. The old set stays in force.

@@ -23,7 +23,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
 /// The requests of other nodes that are answered at a time. Further ones are refused.
 static ANSWERING: Semaphore = Semaphore::const_new(64);
 
-/// What the member of this name answers.
+/// Asks the member of this name, and returns its answer.
 ///
 /// # Errors
 /// Why it can't be asked.
@@ -59,7 +59,8 @@ pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Resu
     reply.ok_or_else(|| unavailable("gave no answer in time"))
 }
 
-/// Takes a frame of a peer. The engine may be borrowed.
+/// Handles a peer's relayed request or response. The caller has borrowed the engine, so requests are answered in a
+/// task.
 pub fn on_frame(shell: &Rc<Shell>, from: NodeId, relay: Relay) {
     match relay {
         Relay::Request { id, path, rights } => {

@@ -1,5 +1,4 @@
-//! Admin and status endpoints, which the node answers itself: documents about the cluster and this node, readiness,
-//! metrics and fault injection.
+//! `GET /v1/status`: the document about this node's store, queues, peers and background work.
 
 use std::collections::BTreeMap;
 

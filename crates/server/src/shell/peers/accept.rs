@@ -75,7 +75,7 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     }
     shell.engine.borrow_mut().propose(command.clone());
     let mut rings = shell.shared.rings();
-    // Another joining node may get the id first. Then this one had better ask again at once.
+    // Stop waiting also if another joining node gets the proposed id, so that this one asks again at once.
     let open = Arrival::New(command);
     let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
     drop(timeout(DECISION_TIME_MAX, decided).await);
@@ -85,7 +85,7 @@ fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: 
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
-    // The gate has judged by the ring, and the snapshot may be newer than that.
+    // Check again: the join gate has judged by the ring, and the snapshot may be of a newer, secured cluster.
     let may_tell = (node.group().cluster()).may_be_told(caller.standing.map(|its| its.node), link);
     match verdict {
         JoinDecision::Link(_) => Reply::Linked(own),

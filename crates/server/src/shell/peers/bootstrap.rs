@@ -79,7 +79,7 @@ pub async fn enter(
         never = startup.answer_clients(&ports.clients, security, QUIET_TIME) => match never {},
     };
     let Ok(Some(change)) = found else {
-        // The operator may have to correct the name of the node or of the cluster.
+        // Release the directory, so that the operator can still correct the name of the node or of the cluster.
         opened
             .store
             .abandon()
@@ -142,7 +142,8 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
     Ok(None)
 }
 
-/// Asks round after round. Gives the beginning of this node's log of the cluster group.
+/// Calls the known addresses in rounds until this node joins or founds a cluster. Returns the start of its log of the
+/// cluster group.
 async fn find_cluster(
     config: &Config,
     security: &Security,
@@ -174,7 +175,8 @@ async fn find_cluster(
                     "this node founds a cluster"
                 );
                 let mut cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
-                // All the founders have answered over TLS then.
+                // A node that takes only TLS has reached all founders over TLS, so the cluster is secured from the
+                // start.
                 if config.is_tls_only() {
                     let secret = config.secret.is_empty().then(secrets::draw).transpose()?;
                     cluster = cluster.secured(tls::clients::new_authority(now_seconds())?, secret);
@@ -204,7 +206,7 @@ fn policy(config: &Config, security: &Security) -> TransportPolicy {
     }
 }
 
-/// Those of `join`, then those that the directory remembers.
+/// The addresses to call: those of `join`, then those that the data directory remembers.
 fn addresses(config: &Config) -> anyhow::Result<Vec<String>> {
     let dir = config.dir.display();
     let mut former = remembered::read(&config.dir).with_context(|| format!("cannot read {dir}/peers"))?;
@@ -242,7 +244,8 @@ async fn ask_all(
     round
 }
 
-/// Tells callers that there is no cluster here. Once this is dropped, nobody is told so any more.
+/// Tells callers at the peer port that this node has no cluster. Dropping the future also ends the handshakes under
+/// way, so nobody is told so afterwards.
 async fn answer_nodes(
     listener: Option<&TcpListener>,
     bootstrap: &Rc<RefCell<Bootstrap>>,

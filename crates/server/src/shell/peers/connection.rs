@@ -111,7 +111,7 @@ fn hand_over(shell: &Rc<Shell>, node: NodeId, decoder: &FrameDecoder, buffer: &m
             }
             Ok(Some(Frame::Hello(_) | Frame::Reply(_))) => anyhow::bail!("a second handshake"),
             Ok(None) => return Ok(false),
-            // From a newer version: skipped.
+            // A message of a newer release is skipped.
             Err(WireError::UnknownMessage) => {}
             Err(error) => return Err(error.into()),
         }
@@ -119,7 +119,7 @@ fn hand_over(shell: &Rc<Shell>, node: NodeId, decoder: &FrameDecoder, buffer: &m
     Ok(true)
 }
 
-/// Ends when nothing was heard for too long.
+/// Fails once the peer has been silent for too long.
 async fn watch(heard: &Cell<Instant>) -> anyhow::Result<Infallible> {
     while heard.get().elapsed() < SILENCE_TIME_MAX {
         sleep(SILENCE_TIME_MAX - heard.get().elapsed()).await;
@@ -145,12 +145,14 @@ async fn write(
             yield_now().await;
         }
     }
-    // The peer hangs up when it has read everything. If this node did, what is on its way could be lost.
+    // Leave it to the peer to hang up once it has read everything. Closing here could lose bytes that are still on
+    // their way.
     writer.shutdown().await?;
     std::future::pending().await
 }
 
-/// Messages leave at once, and a peer that vanished is noticed although nothing is sent.
+/// Sets the socket options of a peer connection: messages leave at once, and on Linux a peer that stops acknowledging
+/// them is noticed.
 pub fn set_options(stream: &TcpStream) -> anyhow::Result<()> {
     stream.set_nodelay(true)?;
     #[cfg(target_os = "linux")]

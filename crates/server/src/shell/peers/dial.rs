@@ -27,8 +27,8 @@ const SEEK_EVERY: Duration = Duration::from_secs(1);
 enum Source {
     /// From the ring or the configuration.
     Trusted,
-    /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is
-    /// ignored. Other snapshots are taken: such a caller is trusted like any peer.
+    /// Claimed by a caller that knows the cluster's id. That caller has addressed this node as a member, so news of
+    /// this node's removal from it is ignored. Other snapshots are taken: such a caller is trusted like any peer.
     Claimed,
 }
 
@@ -85,8 +85,8 @@ fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
     is_wanted.then(|| (member.name.to_string(), peer_address(member).unwrap_or_default()))
 }
 
-/// Finds members that the ring does not lead to, for ever: all may have moved, or all that this node knows may have
-/// left.
+/// Calls the addresses of `join` while a peer is missing, and any caller that knows a newer ring. The ring's addresses
+/// may not be enough: all members may have moved, or all that this node knows may have left.
 pub async fn seek(membership: Rc<Membership>) {
     let shell = &membership.shell;
     loop {

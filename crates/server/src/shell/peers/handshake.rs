@@ -33,6 +33,7 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
+/// A connection between nodes during its handshake, or just after it.
 pub struct Call {
     pub stream: Stream,
     /// `None` without TLS.
@@ -41,7 +42,7 @@ pub struct Call {
     pub buffer: BytesMut,
 }
 
-/// A caller that has no reply yet.
+/// A caller whose handshake this node has not answered yet.
 pub struct InboundHandshake {
     pub address: SocketAddr,
     /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
@@ -49,17 +50,20 @@ pub struct InboundHandshake {
     _counted: Rc<()>,
 }
 
-/// The callers that have no reply yet.
+/// The callers whose handshakes are not answered yet, at most [`INBOUND_HANDSHAKES_MAX`]. One more replaces the oldest
+/// that has not said hello, from the address that has most of those. So neither idle sockets nor one machine's flood
+/// keep a member out. If all have said hello, the new one is closed.
 #[derive(Default)]
 pub struct InboundHandshakes {
-    /// Each holds a clone.
+    /// Each caller holds a clone, so the reference count tells how many there are.
     counted: Rc<()>,
-    /// Those that have not said hello, the oldest first. One that is dropped here loses its place.
+    /// The callers that have not said hello, the oldest first. Dropping a sender evicts its caller.
     silent: RefCell<VecDeque<(IpAddr, oneshot::Sender<Infallible>)>>,
 }
 
 impl Call {
-    /// Says hello to whoever is at an address.
+    /// Connects to an address and makes the handshake: with each TLS realm in turn, and then in plain text if the
+    /// policy allows that.
     ///
     /// # Errors
     /// Why there is no reply.
@@ -94,7 +98,7 @@ impl Call {
         bail!("{}", told.join("; "))
     }
 
-    /// How the connection is protected, if the other end has said this of itself.
+    /// How the connection is protected, given the other end's hello.
     pub fn security(&self, other: &Hello) -> LinkSecurity {
         LinkSecurity {
             is_tls: self.proof.is_some(),
@@ -166,7 +170,7 @@ impl InboundHandshakes {
         silent.retain(|(_, stay)| !stay.is_closed());
         if self.is_full() {
             let count_of = |at: &usize| silent.iter().filter(|other| other.0 == silent[*at].0).count();
-            // Of several maxima the last one counts.
+            // `max_by_key` returns the last maximum, which in reverse order is the oldest.
             let oldest = (0..silent.len()).rev().max_by_key(count_of)?;
             silent.remove(oldest);
         }
@@ -185,7 +189,7 @@ impl InboundHandshakes {
 }
 
 impl InboundHandshake {
-    /// Runs a step on its connection, until its time is over or a newer caller takes the place.
+    /// Runs a step of the handshake, until it times out or a newer caller takes the place.
     ///
     /// # Errors
     /// The step's, or why it was given up.
@@ -197,7 +201,7 @@ impl InboundHandshake {
         }
     }
 
-    /// Whether it calls from this machine.
+    /// Whether the caller is on this machine.
     pub fn origin(&self) -> Origin {
         if self.address.ip().to_canonical().is_loopback() {
             Origin::ThisMachine
@@ -224,7 +228,7 @@ impl InboundHandshake {
         }
     }
 
-    /// Ends the handshake.
+    /// Sends the reply, which ends the handshake.
     ///
     /// # Errors
     /// The caller does not take the reply.
@@ -236,7 +240,7 @@ impl InboundHandshake {
     }
 }
 
-/// Tells of callers that are turned away. They retry again and again, so at most one is logged in ten seconds.
+/// Logs callers that are turned away. They retry again and again, so at most one is logged in ten seconds.
 #[derive(Default)]
 pub struct Warnings(Cell<Option<Instant>>);
 

@@ -40,25 +40,25 @@ const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
 pub struct Membership {
     shell: Rc<Shell>,
     own: Hello,
-    /// Those of the configuration, which the handshake compares. A joining node can't know those of the cluster.
+    /// The seals of the configuration, which the handshake compares. A joining node can't know those of the cluster.
     seals: Seals,
-    /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on
-    /// the change.
+    /// The addresses that members have announced, where the ring has others. The cluster group may need links to them
+    /// in order to record the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
     /// What each peer said of itself when its last link was made.
     linked: RefCell<BTreeMap<NodeId, Hello>>,
     /// The last caller that this node does not know yet: the number of its ring, and its address.
     ahead: Cell<Option<(u64, String)>>,
-    /// What the last ring said that had this node as a member.
+    /// Whether this node had handed over all its data, by the last ring that had it as a member.
     has_handed_over: Cell<bool>,
     departure: Cell<Option<Departure>>,
     departed: Notify,
-    /// A link has ended.
+    /// Notified when a link has ended.
     unlinked: Notify,
 }
 
 impl Membership {
-    /// Answers other nodes and keeps up the links, from now on.
+    /// Starts the tasks that answer other nodes and maintain the links.
     pub fn start(shell: &Rc<Shell>, listener: Option<TcpListener>) -> Rc<Self> {
         let config = &shell.shared.config;
         let membership = Rc::new(Self {
@@ -88,7 +88,7 @@ impl Membership {
         self.departed.notified().await;
     }
 
-    /// How it ceased to be one, if it has.
+    /// How this node ceased to be a member, if it has.
     pub fn departure(&self) -> Option<Departure> {
         self.departure.get()
     }
@@ -122,7 +122,8 @@ impl Membership {
         }
     }
 
-    /// A node may have gone back to plain links in the moment in which its cluster was secured.
+    /// Ends the links that may not carry a secured cluster's secrets. A node may have gone back to plain links just as
+    /// its cluster was secured.
     fn end_unsafe_links(&self, ring: &Ring) {
         let (gate, linked) = (self.join_gate(ring), self.linked.borrow());
         for (peer, _) in linked
@@ -211,7 +212,8 @@ impl Membership {
         self.shell.engine.borrow().links.is_connected(peer)
     }
 
-    /// Two processes must not act as one member. Says so if the caller is the second one.
+    /// The reason to refuse a caller, if another process is already connected under its name. Two processes must not
+    /// act as one member.
     fn second_process(&self, caller: &Hello) -> Option<String> {
         let peer = self.shell.shared.ring().cluster().named(&caller.member.name)?;
         let linked = self.linked.borrow();

@@ -10,10 +10,10 @@ use torc_host::files::durable::replace_file;
 
 use crate::shell::state::Shell;
 
-/// One member that answers is enough, and all of these are called at once.
+/// The most addresses that are remembered. All are called at once, and one member that answers is enough.
 const ADDRESSES_MAX: usize = 16;
 
-/// The addresses, if there are any.
+/// The remembered addresses; empty if the file is missing.
 ///
 /// # Errors
 /// The file can't be read.

@@ -21,7 +21,7 @@ use crate::shell::security::Security;
 
 #[derive(Debug, Default)]
 pub struct Startup {
-    /// What the last round of calls has left open.
+    /// What the node is waiting for, by the last round of calls to other nodes.
     pub waits_for: RefCell<String>,
 }
 

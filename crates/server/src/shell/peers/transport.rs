@@ -22,24 +22,24 @@ use torc_host::tls::{begins_handshake, tls_error, why_link_failed};
 use crate::shell::net::stream::Stream;
 use crate::shell::peers::Membership;
 
-/// How often the first bytes of a caller are looked at until there are three.
+/// How often a caller's socket is polled until it has the three bytes that tell TLS from plain text.
 const PEEK_EVERY: Duration = Duration::from_millis(10);
 /// How long a plain caller that is refused may go on sending.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
 /// Links are renewed at the beginning of slots of this length: far longer than it takes to make one.
 const RENEWAL_SLOT_MS: u64 = 400;
 
-/// On what this node makes and takes connections at the moment.
+/// Which peer connections this node makes and accepts at the moment.
 #[derive(Clone)]
 pub struct TransportPolicy {
     pub trust: Arc<PeerTrust>,
     pub takes_plain: bool,
 }
 
-/// What a link with TLS rests on.
+/// The realm and the certificates by which a TLS link was verified.
 pub struct PeerCertificates {
     realm: Arc<Realm>,
-    /// The other node's.
+    /// The other node's certificate chain.
     chain: Vec<CertificateDer<'static>>,
 }
 
@@ -65,7 +65,7 @@ impl Transport {
 #[error("{0}")]
 pub struct Distrusted(pub String);
 
-/// Puts the verdict of TLS, if the error has one, into words.
+/// Turns a TLS refusal into a [`Distrusted`] that explains it. Other errors stay as they are.
 pub fn explain(error: anyhow::Error, realm: &Realm) -> anyhow::Error {
     match error.downcast_ref().and_then(tls_error) {
         Some(rustls::Error::InvalidMessage(_)) | None => error,
@@ -142,7 +142,7 @@ fn proven(tls: TlsStream<TcpStream>, realm: &Arc<Realm>) -> Transport {
 }
 
 impl Membership {
-    /// Ends a link once this node no longer trusts what it rests on, or has a new certificate to show.
+    /// Ends a link once this node no longer trusts the peer's certificate, or has a new one of its own to show.
     pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<PeerCertificates>) -> Infallible {
         if let Some(proof) = proof {
             let why = self.until_outdated(peer, &proof).await;

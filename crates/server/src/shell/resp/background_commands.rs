@@ -1,4 +1,5 @@
-//! The errands of Redis connections: changes of the cluster, and MIGRATE's connection to another server.
+//! Redis commands that run in a task of their own, not in the core: changes of the cluster (`SWAPDB`, keyspace
+//! notifications), and `MIGRATE`'s connection to another server.
 
 use std::io;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use torc_redis::{RedisReplies, Replies, Reply, wire};
 use crate::shell::shards::Shard;
 
 const LINE_BYTES_MAX: u64 = 1 << 10;
-/// A stopping node, or a client that has gone, leaves no connection open for longer.
+/// The upper bound on `MIGRATE`'s timeout, so that its connection can't outlive a client or hold up a stopping node for
+/// long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub async fn run(shard: &Shard, errand: Errand, rights: &Rights) -> Outcome {
@@ -54,7 +56,7 @@ async fn send(sending: &Sending) -> io::Result<Vec<Reply>> {
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.split();
     let (mut reader, mut lines) = (BufReader::new(reader), Vec::new());
-    // One at a time, so that neither side waits for the other to read.
+    // Commands go one at a time, so that the two sides can't deadlock on full socket buffers.
     for batch in &sending.batches {
         for words in batch {
             let mut command = Vec::new();

@@ -23,10 +23,10 @@ use crate::shell::resp::background_commands;
 use crate::shell::security::audit::{self, Refusal};
 use crate::shell::shards::Shard;
 
-/// Lives for one turn of a connection.
+/// The shell's implementation of [`Host`]. It lives for one turn of a connection.
 pub struct RespHost<'a> {
     shard: &'a Rc<Shard>,
-    /// One for all commands of a turn.
+    /// All commands of a turn see the same ring.
     ring: Arc<Ring>,
     client: &'a Rc<Client>,
     id: u64,
@@ -45,7 +45,7 @@ impl<'a> RespHost<'a> {
         }
     }
 
-    /// Commands were run for the connection as who it is now.
+    /// Notes that commands were run under the connection's current identity.
     pub fn note_served(&self) {
         self.shard.shared.security.note_served(self.client, &self.identity);
     }

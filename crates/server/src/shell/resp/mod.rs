@@ -36,14 +36,15 @@ const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 256 << 10;
 /// The largest buffer that a busy connection keeps when it is empty.
 const KEPT_BYTES_MAX: usize = 256 << 10;
-/// Reads and writes of one connection before others have their turn: of a long command, two mebibytes.
+/// The rounds of reading and writing that one connection gets before others have their turn. For a long command that is
+/// 2 MiB.
 const ROUNDS_MAX: u32 = 8;
 /// The capacity for outcomes that an idle connection keeps.
 const OUTCOMES_KEPT: usize = 16;
 /// The most time that a client may go on sending after its last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
-/// A client's last pipeline has so long to arrive. Some write it command by command, and resend none of it once they
-/// have a reply.
+/// How long a stopping node waits for the rest of a client's last pipeline. Some clients write it command by command,
+/// and resend none of it once they have a reply.
 const LAST_PIPELINE_TIME: Duration = Duration::from_millis(50);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(KEEPALIVE_TIME)
@@ -127,8 +128,8 @@ async fn refuse(mut stream: Stream, error: String) {
     }
 }
 
-/// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can take
-/// what the client has not read yet.
+/// Shuts the connection down, and drains what the client still sends. Closing a socket with unread bytes resets it,
+/// which can destroy a reply that the client has not read yet.
 async fn linger(stream: &mut Stream) {
     let ended = async {
         stream.shutdown().await?;
@@ -137,31 +138,32 @@ async fn linger(stream: &mut Stream) {
     drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
 }
 
+/// The IO state of one connection: its socket, its buffers, and its waits for a turn.
 struct RespSession {
     connection: Connection,
     id: u64,
     stream: Stream,
     input: BytesMut,
-    /// What follows the input, and was read while the client took no replies.
+    /// Bytes that follow `input`, and were read while the client took no replies.
     ahead: ReadAhead,
     read_bytes: usize,
     /// How large a buffer has grown, if that is more than a silent connection may keep.
     kept_bytes: usize,
     /// The connection left bytes in `input` because too much of it was in flight.
     is_stalled: bool,
-    /// How often it has retried for memory in vain.
+    /// How often in a row the connection has retried for memory in vain.
     memory_retries: u32,
     /// The operations that the last read began. The next read may bring as many.
     pipelined: usize,
-    /// Its wait among the pipelines.
+    /// The connection's wait in the shard's line of pipelines.
     queued: Wait,
-    /// Its wait among the subscribers.
+    /// The connection's wait in a line of subscribers.
     delivery: Wait,
-    /// For how many operations it waits there, or has waited before this turn.
+    /// How many operations `delivery` is waiting for, or was granted just before this turn.
     granted: usize,
-    /// When its last pipeline is read, once that has begun to arrive.
+    /// When to read the connection's last pipeline; set once that has begun to arrive.
     last_read_at: Option<Instant>,
-    /// Empty between turns.
+    /// A buffer for outcomes that is kept for its capacity. It is empty between turns.
     outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
     shard: Rc<Shard>,
@@ -265,7 +267,7 @@ impl RespSession {
                 self.receive();
                 continue;
             }
-            // What was read is answered first.
+            // A connection that has to end first answers the commands that it has read.
             let must_end = self.client.ending() != Ending::Never;
             let is_over = must_end && self.connection.in_flight() == 0 && !self.is_stalled;
             if is_over || self.connection.is_closing() {
@@ -274,7 +276,7 @@ impl RespSession {
             if !self.connection.wants_input() {
                 return Poll::Pending;
             }
-            // Answers that had piled up are written: what was left of the input comes before what is read next.
+            // The replies that had piled up are written, so the rest of `input` is parsed before more is read.
             if self.is_stalled {
                 self.receive();
                 continue;
@@ -296,7 +298,8 @@ impl RespSession {
                     return Poll::Pending;
                 }
                 self.memory_retries = 0;
-                // All that it holds is a partial command, and others may be waiting for that memory in turn.
+                // Refuse the partial command, which is all that the connection holds: others may be waiting for that
+                // memory in turn.
                 self.shard.shared.clients.memory_budget.refuse();
                 self.connection.refuse_begun(&self.input);
                 self.receive();
@@ -309,7 +312,7 @@ impl RespSession {
             match self.read(context, memory_budget)? {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
-                // Otherwise the rest of a command is still to come.
+                // The last pipeline is over, unless the rest of a command is still to come.
                 Poll::Ready(_) if self.client.has_last_command.get() && (self.input.is_empty() || self.is_stalled) => {
                     self.client.end()
                 }
@@ -365,7 +368,8 @@ impl RespSession {
         matches!(has_more, Poll::Ready(Ok(true)))
     }
 
-    /// Takes the outcomes that have come. What they lead to may have an outcome at once, which is for the next round.
+    /// Hands the outcomes that have arrived to the connection. A command that they start may have its outcome at once,
+    /// which waits for the next round.
     fn take_outcomes(&mut self) {
         if !self.client.has_outcomes() {
             return;
@@ -416,9 +420,9 @@ impl RespSession {
         Ok(Poll::Ready(()))
     }
 
-    /// Waits until all of it should have arrived.
+    /// Waits until all of the client's last pipeline should have arrived.
     fn poll_last_pipeline(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        // The read reports the end of the stream, or an error.
+        // At the end of the stream or on an error, go on to the read, which reports it.
         if !matches!(ready!(self.stream.poll_has_more(context)), Ok(true)) {
             return Poll::Ready(());
         }
@@ -436,7 +440,7 @@ impl RespSession {
     /// After a pipeline, waits for more input and then for its turn.
     fn poll_queue(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.pipelined >= PIPELINE_OPERATIONS_MIN && !self.client.is_silent() {
-            // The read reports an error of the socket.
+            // An error of the socket is ignored here: the read that follows reports it.
             let _ = ready!(self.stream.poll_read_ready(context));
             let (shard, operations) = (Rc::clone(&self.shard), self.pipelined);
             self.queued.begin(async move { shard.pipelines.turn(operations).await });
@@ -444,7 +448,8 @@ impl RespSession {
         self.queued.poll(context)
     }
 
-    /// Waits among the subscribers if it has published much for them, or if much has come for it.
+    /// Waits in a line of subscribers, if many messages have come for this connection, or if it has published many for
+    /// subscribers that are behind.
     fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
             ready!(self.delivery.poll(context));
@@ -512,7 +517,7 @@ impl RespSession {
             host.note_served();
         }
         self.is_stalled = !self.connection.wants_input();
-        // A transaction is sent like one command, whose time does not begin anew with each part.
+        // A long transaction counts as one command: its timeout does not restart with each queued part.
         if self.input.len() < before && self.connection.queued_bytes() <= OWN_BYTES {
             self.client.restart_timeout();
         }

@@ -58,12 +58,12 @@ impl RespSession {
             return Poll::Ready(Ok(()));
         }
         if !ready!(self.stream.poll_has_more(context))? {
-            // The client has sent all. The end is read again after what waits here.
+            // The client has closed its direction. That end is read again after the bytes that wait here.
             return Poll::Pending;
         }
         let bytes_max = self.client.may_hold() - self.client.may_hold() / SPARED_PART;
         let memory_budget = match bytes_max.saturating_sub(self.held()) {
-            // What is refused is dropped as it comes.
+            // The rest of a refused pipeline is dropped as it comes, so it needs no budget.
             _ if self.connection.is_refusing() => READ_BYTES_MAX,
             0 => return self.poll_overflow(bytes_max).map(Ok),
             memory_budget => memory_budget.min(READ_BYTES_MAX),
@@ -83,7 +83,7 @@ impl RespSession {
         Poll::Ready(Ok(()))
     }
 
-    /// True if commands were taken although replies wait.
+    /// Runs waiting commands although replies are unread, if the commands take more memory. True if it did.
     fn run_ahead(&mut self) -> bool {
         if self.connection.is_refusing() {
             return self.receive_ahead();
@@ -132,7 +132,7 @@ impl RespSession {
         Poll::Ready(())
     }
 
-    /// Ready from this moment on. One timer at a time wakes the connection.
+    /// Ready once `at` has passed. The connection keeps only one timer at a time for this.
     fn poll_time(&mut self, at: Instant) -> Poll<()> {
         let now = Instant::now();
         if now >= at {

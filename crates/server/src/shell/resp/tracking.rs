@@ -1,4 +1,5 @@
-//! Makes the tracker's calls, by which a node learns which keys its clients must no longer cache.
+//! `CLIENT TRACKING`: makes the calls by which a node learns which keys have changed, so that its clients stop caching
+//! them.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;

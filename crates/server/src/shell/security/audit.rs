@@ -10,9 +10,10 @@ use torc_core::access::{Credential, Denied, Identity};
 use crate::logging::AUDIT;
 use crate::shell::security::lock;
 
-/// Anybody can cause a refusal, and must not be able to fill the disk or crowd out other lines.
+/// The most refusals that are logged in a second. Anybody can cause one, and must not be able to fill the disk or crowd
+/// out other lines.
 const REFUSALS_PER_SECOND: u32 = 10;
-/// Of an action, which names a path and perhaps grants.
+/// The longest action that is logged. An action names a path and perhaps grants.
 const ACTION_CHARS_MAX: usize = 2_000;
 
 /// Why a client or a node was refused.
@@ -25,7 +26,7 @@ pub enum Refusal {
     PlainText,
     /// A client's TLS handshake has failed.
     Tls,
-    /// At the peer port.
+    /// A caller at the peer port is not trusted.
     Peer,
 }
 
@@ -111,7 +112,7 @@ impl Drop for AuditedAction<'_> {
     }
 }
 
-/// Writes one line.
+/// Writes one line of the audit log.
 pub fn write(who: &Identity, address: SocketAddr, action: &str, outcome: &str) {
     let (user, key, uid) = match who.credential {
         Credential::None => (None, None, None),

@@ -70,7 +70,7 @@ impl Security {
         }
     }
 
-    /// How many clients have refused the certificate since one has accepted it.
+    /// How many clients have refused this node's certificate since the last successful handshake.
     pub fn refusals_in_a_row(&self) -> u64 {
         self.refusals_in_a_row.load(Ordering::Relaxed)
     }

@@ -1,4 +1,5 @@
-//! The clients that are served without a key or without TLS: those that must move before an exception can be removed.
+//! The clients that are served without a key or without TLS. They must change before an operator can remove the
+//! exception from `allow`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,7 +10,7 @@ use torc_frontends::http::api;
 
 use crate::shell::security::lock;
 
-/// Beyond this, the kind of client that left longest ago is forgotten.
+/// The most kinds of clients that are listed. Beyond it, the kind that disconnected longest ago is forgotten.
 const KINDS_MAX: usize = 256;
 
 /// What the connections that are listed together have in common.
@@ -24,12 +25,12 @@ pub struct Kind {
 #[derive(Debug, Default)]
 pub struct InsecureClients(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
 
-/// Held by each connection of a kind, and so counts them. Dropping it notes the time.
+/// Each connection of a kind holds one, so the reference count tells how many there are. Dropping it records the time.
 #[derive(Debug)]
 pub struct Connected(Arc<Mutex<Instant>>);
 
 impl InsecureClients {
-    /// `None` if there are too many kinds, and all of them are connected.
+    /// Registers a connection; `None` if the list is full of kinds that are all connected.
     pub fn note(&self, kind: Kind) -> Option<Connected> {
         let mut kinds = lock(&self.0);
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&kind) {

@@ -42,7 +42,7 @@ pub struct Security {
     refusals_in_a_row: AtomicU64,
 }
 
-/// What the keyring and the certificate for clients are made of.
+/// What the keyring and the certificate for clients are built from.
 #[derive(Debug, Default)]
 struct Sources {
     access: Option<Arc<Access>>,
@@ -59,7 +59,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Security {
-    /// Reads the files of the configuration, and goes on reading them.
+    /// Reads the files that the configuration names, and starts the task that reloads them.
     ///
     /// # Errors
     /// A file is wrong.
@@ -125,7 +125,7 @@ impl Security {
         broken.chain(of_clients).chain(self.peer_trust().finding(now)).collect()
     }
 
-    /// Equal at nodes that take the same passwords; empty if there are none.
+    /// The sorted hashes of the passwords, for comparison between nodes; empty if there are none.
     pub fn password_hashes(&self) -> Vec<u8> {
         let sources = lock(&self.sources);
         let hashes = BTreeSet::from_iter(sources.passwords.iter().map(|it| secrets::hash(it.expose()).0));
@@ -150,13 +150,14 @@ impl Security {
         self.keyring.subscribe()
     }
 
-    /// What clients are shown; `None` until the cluster is secured, unless the operator has a certificate.
+    /// The certificate that clients are shown; `None` until the cluster is secured, unless the operator has supplied
+    /// one.
     pub fn client_certificate(&self) -> Option<ClientCertificate> {
         lock(&self.sources).certificate.clone()
     }
 
-    /// Acts on the cluster's users and authorities. It is in force when this returns, so a node that reports a ring
-    /// accepts its keys.
+    /// Applies the cluster's users and certificate authorities. They are in force when this returns, so a node that
+    /// reports a ring accepts that ring's keys.
     pub fn follow(&self, access: Option<&Arc<Access>>) {
         let mut sources = lock(&self.sources);
         if sources.access.as_ref() != access {

@@ -12,11 +12,12 @@ use crate::shell::security::{Security, lock};
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
 
 impl Security {
+    /// Reloads the files periodically, until the node stops. Each new error is logged once.
     pub(super) async fn keep_reloading(self: Arc<Self>) {
         loop {
             tokio::time::sleep(RELOAD_EVERY).await;
             let security = Arc::clone(&self);
-            // A file may lie on a network's disk.
+            // Reading may block, since a file may lie on a network disk.
             let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
             let Ok(files) = read.await else { return };
             let errors = self.apply_files(files);
@@ -27,7 +28,8 @@ impl Security {
         }
     }
 
-    /// Puts into force what could be read, and gives the errors of the rest.
+    /// Puts the files that could be read into force, issues a certificate if one is due, and returns the errors of the
+    /// other files.
     pub(super) fn apply_files(&self, files: Files) -> Vec<String> {
         if !self.peer_trust().is_like(&files.peers) {
             let tokens = files.peers.fingerprints.join(", ");

@@ -28,7 +28,7 @@ const PUBLISHED_BYTES_MAX: usize = 16 << 20;
 /// What a shard asks of the node's thread.
 #[derive(Debug)]
 enum ShardRequest {
-    /// Since when it waits, and for which client; the outcome goes back to this slot.
+    /// A client's command that arrived at `since`. Its outcome goes back to the waiter in `slot`.
     Command {
         slot: u32,
         command: Command,
@@ -39,7 +39,7 @@ enum ShardRequest {
     Abandon(u32),
     /// A channel and a message for the other nodes.
     Publish(Bytes, Bytes),
-    /// A document that the node writes by itself.
+    /// A request about the node or its cluster, such as its status.
     Document(NodeRequest, Method, Rights, oneshot::Sender<HttpReply>),
 }
 
@@ -59,7 +59,7 @@ impl Channel {
     }
 }
 
-/// The shard's end.
+/// The shard's end of the channel.
 #[derive(Debug)]
 pub struct ShardEnd {
     channel: Arc<Channel>,
@@ -123,14 +123,14 @@ impl ShardEnd {
         has_room
     }
 
-    /// Asks for a document; `None` if the node is gone.
+    /// Has the node's thread answer a request about the node or its cluster; `None` if the node is gone.
     pub async fn document(&self, request: NodeRequest, method: Method, rights: Rights) -> Option<HttpReply> {
         let (sender, receiver) = oneshot::channel();
         self.asks.push(ShardRequest::Document(request, method, rights, sender));
         receiver.await.ok()
     }
 
-    /// Hands over what was asked in each turn, for ever.
+    /// Sends each turn's requests to the node's thread, until the node stops.
     pub async fn hand_over(self: Rc<Self>) {
         self.asks.hand_over(&self.channel.requests).await;
     }
@@ -148,7 +148,7 @@ impl ShardEnd {
                     Some(waiter) => waiter.answer(outcome),
                     None => tracing::error!(slot, "a request was answered for which nobody waits"),
                 }
-                // Its client accounts for it now.
+                // The client accounts for the outcome's memory now.
                 drop(share);
             }
             self.channel.in_flight.fetch_sub(count, Ordering::AcqRel);
@@ -161,7 +161,7 @@ pub async fn return_outcomes(returns: Rc<Returns>, channel: Arc<Channel>) {
     returns.hand_over(&channel.outcomes).await;
 }
 
-/// The node's end: runs what is asked, for ever.
+/// The node's end of the channel: runs a shard's requests, until the node stops.
 pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>) {
     let mut asks = Vec::new();
     loop {
@@ -208,7 +208,7 @@ fn weight(channel: &[u8], message: &[u8]) -> usize {
     size_of::<ShardRequest>() + channel.len() + message.len()
 }
 
-/// Writes a document, unless the client hangs up first.
+/// Answers a request about the node or its cluster, unless the client hangs up first.
 async fn answer(
     shell: Rc<Shell>,
     request: NodeRequest,

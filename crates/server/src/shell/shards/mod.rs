@@ -43,7 +43,7 @@ const LAST_COMMAND_TIME: Duration = Duration::from_millis(500);
 pub enum CoreRoute {
     /// The core runs on this thread.
     Local(Rc<Shell>),
-    /// It runs on the node's thread.
+    /// The core runs on another thread, behind a channel.
     Remote(Rc<ShardEnd>),
 }
 
@@ -51,19 +51,19 @@ pub enum CoreRoute {
 pub struct Shard {
     /// What all threads of the node share.
     pub shared: Arc<SharedState>,
-    /// Its pipelines that wait for their turn.
+    /// The shard's pipelines that wait for their turn.
     pub pipelines: Turns,
-    /// Its subscribers that wait for their turn and are not behind.
+    /// The shard's subscribers that wait for their turn and are not behind.
     pub deliveries: Turns,
     pub hubs: Hubs,
-    /// Which of the node's shards it is.
+    /// The shard's index. Shard 0 runs on the node's thread.
     pub number: usize,
     route: CoreRoute,
-    /// The last ring that it saw, and the subscription to the next.
+    /// The last ring that the shard saw, and the subscription to the next.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
     keyrings: RefCell<watch::Receiver<Arc<Keyring>>>,
     random: RefCell<Random>,
-    /// The connections that it serves, by number.
+    /// The shard's connections, by client id.
     clients: RefCell<BTreeMap<u64, Rc<Client>>>,
 }
 
@@ -246,7 +246,8 @@ impl Shard {
     }
 
     /// Gives connections the grants that their users have gained, and closes those whose key or grant is revoked. Each
-    /// turn of a Redis connection begins so: once a node has confirmed a change, no command runs under the old grants.
+    /// turn of a Redis connection begins with this, so once a node has confirmed a change, no command runs under the
+    /// old grants.
     pub fn follow_keys(&self) {
         let mut keyrings = self.keyrings.borrow_mut();
         if !keyrings.has_changed().unwrap_or(false) {
@@ -262,7 +263,7 @@ impl Shard {
         }
     }
 
-    /// The same for connections that wait or listen, for ever.
+    /// Calls [`Self::follow_keys`] at each change of the keys, for the sake of connections that are idle or listening.
     pub async fn keep_following_keys(self: Rc<Self>) {
         let mut changes = self.shared.security.keyrings();
         while changes.changed().await.is_ok() {

@@ -24,17 +24,18 @@ use crate::shell::shards::Shard;
 use crate::shell::shards::watch_openings::Openings;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
-/// Longer than a few elections. Then the watchers are told, and can try another node.
+/// How long a call is retried while the bucket has no leader: longer than a few elections. The watchers then get the
+/// error, and can try another node.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// A watcher leaves the hub rather than have more than this waiting behind an earlier page.
 const QUEUED_BYTES_MAX: usize = 256 << 10;
-/// hyper takes one such piece beyond what the socket has taken.
+/// The size of the pieces that a watcher's text is sent in. hyper buffers one piece beyond what the socket has taken.
 const PIECE_BYTES: usize = 64 << 10;
 /// So many watchers of a bucket catch up at a time, which bounds their load on the leader.
 const READERS_MAX: usize = 4;
 
-/// Those of one shard.
+/// The hubs of one shard, and the state that its watchers share.
 #[derive(Default)]
 pub struct Hubs {
     by_bucket: RefCell<BTreeMap<BucketId, Rc<Hub>>>,
@@ -44,7 +45,7 @@ pub struct Hubs {
 }
 
 struct Hub {
-    /// Its members have been given all changes up to here.
+    /// The hub's members have been given all changes up to this revision.
     revision: Cell<u64>,
     members: RefCell<Audience<Rc<Member>>>,
     client: Rc<Client>,
@@ -54,7 +55,7 @@ struct Hub {
 pub struct Member {
     pub filter: Filter,
     number: u64,
-    /// It has been given all changes up to here, and in a hub up to the hub's revision.
+    /// The watcher has been given all changes up to this revision, and while it is in a hub, up to the hub's.
     revision: Cell<u64>,
     queue: RefCell<VecDeque<Bytes>>,
     queued_bytes: Cell<usize>,
@@ -76,7 +77,8 @@ impl Hubs {
         self.by_bucket.borrow().contains_key(&bucket)
     }
 
-    /// Each bucket has its own turns, so that one without a leader holds up no other.
+    /// The permits for catching up on a bucket. Each bucket has its own, so that one without a leader holds up no
+    /// other.
     pub fn readers(&self, bucket: BucketId) -> Rc<Semaphore> {
         let mut readers = self.readers.borrow_mut();
         readers.retain(|_, turns| Rc::strong_count(turns) > 1);
@@ -102,7 +104,8 @@ impl Hubs {
     }
 }
 
-/// False if it would miss changes there. Only one that `is_current` begins a hub, so that a hub is never far behind.
+/// Adds a watcher to its bucket's hub. Returns false if there is no hub, or if the hub is ahead and the watcher would
+/// miss changes. Only a watcher that `is_current` starts a hub, so that a hub is never far behind.
 pub fn join(calls: &Calls, member: &Rc<Member>, is_current: bool) -> bool {
     let (shard, bucket) = (&calls.shard, calls.bucket);
     let mut hubs = shard.hubs.by_bucket.borrow_mut();
@@ -239,7 +242,7 @@ impl Member {
         Some(piece)
     }
 
-    /// Waits for its hub, and gives the failure that has ended that.
+    /// Waits until the hub has news for this watcher. Returns the failure that has ended the hub, if any.
     pub async fn changed(&self) -> Option<Problem> {
         let failure = self.failure.take();
         if failure.is_none() {
@@ -264,7 +267,7 @@ impl Calls {
         self.once(self.opening_job(kept_ms), 0, read).await
     }
 
-    /// In a split bucket a mark would lock all slots.
+    /// The job that turns the feed on. A split bucket needs `Open`, because `Mark` would lock all its slots.
     fn opening_job(&self, kept_ms: u64) -> Job {
         match self.is_split {
             true => Call::Open { kept_ms }.job(),

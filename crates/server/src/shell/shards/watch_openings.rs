@@ -1,5 +1,5 @@
-//! The watchers that come to a bucket at the same time share one call. So a crowd costs the bucket little, also while
-//! it can't answer and they all try again.
+//! Watchers that open a bucket's feed at the same time share one call. So many watchers cost the bucket little, even
+//! while it can't answer and they all retry.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_frontends::http::Problem;
 use torc_txn::feed::Opening;
 
-/// Those of one shard.
+/// One shard's calls that open a feed, by bucket.
 #[derive(Default)]
 pub struct Openings(RefCell<BTreeMap<BucketId, Rc<Queue>>>);
 
@@ -28,7 +28,8 @@ struct Ended {
 }
 
 impl Openings {
-    /// The result of a call that begins after this moment: an earlier one may not know of the watcher's last write.
+    /// The result of a call that begins after this moment, which may be another watcher's. An earlier call may not know
+    /// of this watcher's last write.
     pub async fn share(
         &self,
         bucket: BucketId,

@@ -5,7 +5,7 @@ use torc_core::cluster::scaling::State;
 /// The autoscaler's state, as shown to operators.
 #[derive(Debug, Default)]
 pub struct Scaling {
-    /// `None`: it is off.
+    /// `None` if the autoscaler is off.
     pub state: Option<State>,
     /// Why the last order failed, if it did.
     pub failure: Option<String>,

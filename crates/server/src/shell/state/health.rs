@@ -20,26 +20,27 @@ pub struct Health {
     pub checkup: Option<RunningCheckup>,
 }
 
-/// What the last looks at the target have found.
+/// What the last checks of the backup target have found.
 #[derive(Clone, Debug, Default)]
 pub struct BackupTargetHealth {
     pub why_unusable: Option<String>,
-    /// Why the last request to it has failed.
+    /// Why the last request to the target has failed.
     pub why_unreadable: Option<String>,
     pub why_undeleted: Option<String>,
     /// The ID of the last good backup, and why this node could not restore it.
     pub lost: Option<(Arc<str>, String)>,
-    /// The path of that backup's manifest, and the age of the file of keys with which this node has opened it.
+    /// The path of that backup's manifest, and the modification time of the key file with which this node has opened
+    /// it.
     pub opened: Option<(String, Option<SystemTime>)>,
 }
 
-/// The checks that run, or their result until it is fetched. Only one run goes on at a time.
+/// The result of a running `GET /v1/checkup`: `None` until the checks end. Only one run goes on at a time.
 pub type RunningCheckup = watch::Receiver<Option<CheckupResult>>;
 
 #[derive(Clone, Debug)]
 pub struct CheckupResult {
     pub at: Instant,
     pub findings: Vec<Finding>,
-    /// What stands for `backup.key_file`; `None` if that can't be read.
+    /// Identifies the key in `backup.key_file`, for comparison between nodes; `None` if that can't be read.
     pub key_id: Option<String>,
 }

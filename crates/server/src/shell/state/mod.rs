@@ -27,7 +27,7 @@ pub struct Shell {
     pub health: RefCell<health::Health>,
     pub history: RefCell<history::History>,
     pub scaling: RefCell<autoscaler::Scaling>,
-    /// If the node was alone at its start, and `join` names others.
+    /// The warning that `join` is ignored, if it names other nodes and this one was alone at its start.
     pub join_warning: Option<String>,
     /// When a peer last refused this node's handshake, and its reason.
     pub turned_away: RefCell<Option<(Time, String)>>,
@@ -46,7 +46,7 @@ impl Shell {
         (at.ms_until(self.shared.clock.time()) < TURNED_AWAY_MS).then_some(why)
     }
 
-    /// Publishes to all threads the facts that any of them may be asked for.
+    /// Publishes the counts of expired and evicted keys to all threads, for `INFO`.
     pub fn publish(&self) {
         let engine = self.engine.borrow();
         let stats = engine.node().stats();
@@ -54,7 +54,7 @@ impl Shell {
         self.shared.evicted_keys.store(stats.evicted_keys, Ordering::Relaxed);
     }
 
-    /// The same for the store, whose size takes a disk access to find.
+    /// Publishes the store's size to all threads. Finding it takes a disk access.
     pub fn publish_store(&self) {
         let bytes = self.engine.borrow().store().stats().disk_bytes;
         self.shared.disk_bytes.store(bytes, Ordering::Relaxed);

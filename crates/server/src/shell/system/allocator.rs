@@ -6,7 +6,8 @@ use std::ffi::{c_int, c_long};
 const MEMORY_BYTES_MIN: u64 = 1 << 30;
 /// `mi_option_purge_delay` in `mimalloc.h`, which keeps its numbers across releases. The Rust bindings lack it.
 const PURGE_DELAY: c_int = 15;
-/// How long freed memory stays resident. In the default second, long replies leave more behind than clients may hold.
+/// How long freed memory stays resident. With the default of a second, long replies leave more freed memory behind than
+/// the clients' whole budget.
 const PURGE_DELAY_MS: c_long = 10;
 
 // SAFETY: this is the signature in `mimalloc.h`. The function checks the option's number, and stores one word.

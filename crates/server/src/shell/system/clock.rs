@@ -20,7 +20,7 @@ impl Clock {
         }
     }
 
-    /// Both readings.
+    /// Reads the monotonic clock and the wall clock.
     pub fn now(&self) -> Now {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let wall_ms = (since_epoch.as_millis() as u64).saturating_add_signed(self.offset_ms);
@@ -31,7 +31,7 @@ impl Clock {
         }
     }
 
-    /// The monotonic reading alone.
+    /// Reads the monotonic clock only.
     pub fn time(&self) -> Time {
         Time(self.origin.elapsed().as_micros() as u64)
     }

@@ -8,17 +8,18 @@ use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_
 use tokio::sync::watch;
 use torc_core::cluster::ring::Ring;
 
-/// Turns them off for good. A huge page is resident as a whole, also where buffers use little of it: that doubles the
-/// memory of clients.
+/// Turns huge pages off for good. A huge page is resident as a whole even if buffers use little of it, which doubles
+/// the memory of clients.
 pub fn avoid() {
     if let Err(error) = disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot turn huge pages off");
     }
 }
 
-/// Follows the ring for ever. Huge pages that the node has already stay, and the system merges the small ones later.
+/// Turns huge pages off while any partition moves, and on again afterwards. Huge pages that the node has already stay,
+/// and the system merges the small ones later.
 pub async fn avoid_during_moves(mut rings: watch::Receiver<Arc<Ring>>) {
-    // They may be off for good.
+    // If huge pages are already off, they must stay off.
     if transparent_huge_pages_are_disabled() != Ok(false) {
         return;
     }

@@ -23,7 +23,7 @@ impl<T> Default for BatchQueue<T> {
 }
 
 impl<T> BatchQueue<T> {
-    /// Leaves a batch, which is empty afterwards.
+    /// Appends a batch to the queue, and leaves `batch` empty.
     pub fn put(&self, batch: &mut Vec<T>) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let was_empty = waiting.is_empty();
@@ -33,13 +33,13 @@ impl<T> BatchQueue<T> {
             waiting.append(batch);
         }
         drop(waiting);
-        // Whoever found it empty has woken the receiver, which also takes what came later.
+        // If the queue was not empty, the receiver has been woken already, and will take these items too.
         if was_empty {
             self.wake();
         }
     }
 
-    /// Has [`Self::take`] return, even with nothing.
+    /// Makes [`Self::take`] return, even if the queue is empty.
     pub fn wake(&self) {
         self.wake.notify_one();
     }
@@ -69,7 +69,7 @@ impl<T> Default for TurnBatch<T> {
 }
 
 impl<T> TurnBatch<T> {
-    /// Adds to this turn.
+    /// Adds an item to this turn's batch.
     pub fn push(&self, item: T) {
         let mut gathered = self.gathered.borrow_mut();
         if gathered.is_empty() {
@@ -78,7 +78,8 @@ impl<T> TurnBatch<T> {
         gathered.push(item);
     }
 
-    /// Hands over each turn, for ever. The first item of a turn has this run after all tasks that were ready by then.
+    /// Moves each turn's batch into the queue, for ever. The first item of a turn wakes this task, which runs after all
+    /// tasks that were ready by then.
     pub async fn hand_over(&self, to: &BatchQueue<T>) {
         loop {
             self.begun.notified().await;

@@ -1,6 +1,6 @@
 //! Random seeds from the operating system.
 
-/// A number unique to this boot: it seeds ids, actor epochs and back-offs.
+/// A new random number at each call: it seeds ids, actor epochs and back-offs.
 pub fn seed() -> u64 {
     let mut bytes = [0_u8; 8];
     getrandom::fill(&mut bytes).map_or_else(

@@ -6,10 +6,10 @@ use anyhow::Context;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
-/// How long a node may take to end.
+/// How long a node may take to shut down.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
-/// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two
-/// seconds.
+/// How long a shutdown may take once the parent process is gone: whoever killed that counts on the nodes to be gone in
+/// two seconds.
 const ORPHAN_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// What can ask a node to stop.
@@ -17,7 +17,7 @@ pub struct Stop {
     terminate: Signal,
     interrupt: Signal,
     parent: mpsc::UnboundedReceiver<()>,
-    /// Without a parent to watch, the channel must stay open.
+    /// Keeps the channel open, so that `parent` never fires if there is no parent to watch.
     _sender: mpsc::UnboundedSender<()>,
 }
 
@@ -28,7 +28,7 @@ pub struct StopRequest {
 }
 
 impl Stop {
-    /// Listens from now on.
+    /// Installs the signal handlers, and watches the parent process if asked to.
     ///
     /// # Errors
     /// If the signal handlers can't be installed.
@@ -53,7 +53,7 @@ impl Stop {
         })
     }
 
-    /// Waits for the first of them; says which it was, and how long the node may take to end.
+    /// Waits for a signal, or for the end of the parent process.
     pub async fn asked(&mut self) -> StopRequest {
         let (reason, time_max) = tokio::select! {
             _ = self.terminate.recv() => ("SIGTERM", DRAIN_TIME_MAX),

@@ -6,7 +6,8 @@ use std::time::Duration;
 const SOCKET_VARIABLE: &str = "NOTIFY_SOCKET";
 const WRITE_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// The node's ports are open. It may still wait for others, or rebuild for hours.
+/// Tells systemd that the node has started: its ports are open. It may still wait for other nodes, or rebuild for
+/// hours.
 pub fn started() {
     notify("READY=1\nSTATUS=starting");
 }
@@ -17,7 +18,7 @@ pub fn stopping() {
 
 /// Sets what `systemctl status` shows.
 pub fn show(status: &str) {
-    // Another line would be another notification.
+    // Newlines are replaced, since systemd would read a second line as another notification.
     notify(&format!("STATUS={}", status.replace('\n', " ")));
 }
 

@@ -35,7 +35,8 @@ pub(super) fn check<'a>(shard: &Shard, client: &Client, head: &'a Parts) -> Resu
     }
     let access_key = Claim::of(&head.headers).access_key;
     let is_known = !security.keyring().signers(access_key).is_empty();
-    // An SDK always signs, so made-up keys count as none. One that looks like ours may be revoked, and never does.
+    // An SDK always signs, so where anonymous access is allowed, a made-up key counts as no key. A key id in Torc's
+    // format never does, since it may be a revoked one.
     if security.keyless.rights == Rights::Anonymous && !is_known && KeyId::parse(access_key).is_none() {
         security.note_served(client, &security.keyless);
         return Ok(None);
@@ -49,7 +50,8 @@ pub(super) fn check<'a>(shard: &Shard, client: &Client, head: &'a Parts) -> Resu
     })
 }
 
-/// Who has signed. The key is looked up anew, since it may have been revoked while the body arrived.
+/// Verifies the signature, and returns the signer. The key is looked up anew, since it may have been revoked while the
+/// body arrived.
 ///
 /// # Errors
 /// The refusal is in the audit log.
@@ -76,7 +78,7 @@ pub(super) fn verify(
     Ok(who.clone())
 }
 
-/// Compares in constant time.
+/// True if the signature was made with this secret (AWS Signature Version 4). It compares in constant time.
 fn is_by(secret: &Secret, signature: &Signature<'_>, signed: &str) -> bool {
     let first = Secret::new([b"AWS4", secret.expose()].concat());
     let derive = |key, part: &&str| hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
@@ -84,7 +86,7 @@ fn is_by(secret: &Secret, signature: &Signature<'_>, signed: &str) -> bool {
     (signature.mac).is_some_and(|mac| hmac::verify(&key, signed.as_bytes(), &mac).is_ok())
 }
 
-/// The access key id is not logged: people swap it with the secret.
+/// Audits a refusal, and returns its error. The access key id is not logged, because people swap it with the secret.
 fn refused(security: &Security, client: &Client, head: &Parts, refusal: Refusal, error: Error) -> Error {
     let operation = Operation::of_target(frontend::target(&head.headers));
     let action = frontend::action(operation.map_or("?", |operation| operation.name), &[]);

@@ -51,7 +51,8 @@ pub(super) async fn answer(
     body: Incoming,
 ) -> http::Response<Full<Bytes>> {
     let (shared, headers) = (&shard.shared, &head.headers);
-    // A browser adds no signature by itself, so where all need one, a page can do only what its own key may.
+    // A browser adds no signature by itself. So if every request needs one, any origin is allowed: a page can do only
+    // what its own key may.
     let needs_key = shared.security.keyless.rights == Rights::Stranger;
     let is_open = needs_key || frontend::is_named(headers, &shared.config.dynamodb.cors_origins);
     let foreign = (!is_open).then(|| refuse_foreign(&head.method, headers, shared.local_names.as_deref()));
@@ -83,7 +84,7 @@ pub(super) async fn answer(
     }
 }
 
-/// A response with the headers that all have.
+/// Adds the headers that every DynamoDB response has.
 pub fn reply(response: Response, random: impl FnMut() -> u64) -> HttpReply {
     HttpReply {
         status: StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
@@ -100,7 +101,8 @@ fn host(head: &Parts) -> &str {
     (head.headers.get(header::HOST)).map_or("", |host| host.to_str().unwrap_or_default())
 }
 
-/// What even a stranger is told. Its connection is then closed, before its time is up.
+/// Answers a health check or a CORS preflight, which need no key. An unauthenticated connection is then closed, before
+/// its timer for authentication cuts it.
 fn probe(text: String, rest: Incoming, is_unauthenticated: bool) -> Answer {
     let body = text.into_bytes();
     let is_last = is_unauthenticated || !rest.is_end_stream();

@@ -26,22 +26,22 @@ use crate::shell::shards::Shard;
 
 /// How long a read without `ConsistentRead` waits for the leader. Many programs expect to read their writes anyway.
 const LEADER_WAIT_MS: u32 = 250;
-/// How long a change of a table may take in a split pool, where it locks all groups in turn with other changes and with
-/// splits. The least patient SDKs wait 30 s for an answer.
+/// How long a change of a table may take if the tables' bucket is split. It then locks all groups, taking turns with
+/// other changes and with splits. The SDKs with the shortest timeout wait 30 s.
 const TABLE_CHANGE_MS: u32 = 20_000;
 
 pub(super) struct Request<'a> {
-    /// As `X-Amz-Target` has it.
+    /// The operation, as the header `X-Amz-Target` names it.
     pub target: &'a str,
     pub headers: &'a HeaderMap,
     pub claim: Claim<'a>,
     pub host: &'a str,
     pub who: &'a Identity,
-    /// At the HTTP port a scan is a page of an export.
+    /// Whether a `Scan` is audited. It is at the HTTP port, where a scan is a page of an export.
     pub audits_scans: bool,
 }
 
-/// Answers at the HTTP port, which has checked the key.
+/// Answers `POST /v1/dynamodb/{operation}` at the HTTP port, which has already checked the key.
 pub async fn of_route(
     shard: &Shard,
     client: &Rc<Client>,
@@ -52,7 +52,7 @@ pub async fn of_route(
 ) -> HttpReply {
     let advertised = shard.shared.config.advertised_to_clients();
     let host = split_address(&advertised).map(|(host, base_port)| join_host(host, base_port + DYNAMODB_PORT));
-    // Each user has request tokens of its own, and no access key id has a slash.
+    // Request tokens are scoped by access key, so each user gets a stand-in. No real access key id has a slash.
     let access_key = &format!("user/{}", who.user);
     let request = Request {
         target: &format!("DynamoDB_20120810.{operation}"),
@@ -94,7 +94,7 @@ pub(super) fn count_refusal(shard: &Shard, target: &str, response: &Response) {
     (shard.shared.requests()).add(requests::Operation::Other, Verdict::of_dynamodb(response), 1);
 }
 
-/// What is to be done, if the caller may.
+/// Compiles the request, and checks the caller's grants for its tables.
 async fn plan(
     shard: &Shard,
     client: &Client,
@@ -181,8 +181,8 @@ async fn perform(
     frontend::failed(&Failure { cause, certainty }, false).into()
 }
 
-/// Asks the leader. A read that may be stale turns to this node's own records if the leader is silent, which
-/// serve for as long as they do for any stale read.
+/// Sends a call to the leader. If that is silent, a read that may be stale falls back to this node's own records,
+/// within the usual bound on staleness.
 pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call, timeout_ms: Option<u32>) -> Result<Outcome> {
     let ask = async |stale, timeout_ms| -> Result<Outcome> {
         let options = Options {
@@ -192,7 +192,7 @@ pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call, timeout_ms
         };
         let command = frontend::command(shard.ring().catalog(), call.job.clone(), options)?;
         shard.begin_turn();
-        // A connection has one request at a time: its number says nothing.
+        // An HTTP connection has one request at a time, so any ticket will do.
         shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
         Ok(client.outcome().await)
     };
