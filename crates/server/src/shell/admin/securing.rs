@@ -1,4 +1,5 @@
-//! `torc cluster secure`, the same for a node that is alone, and a node's account of how it is protected.
+//! Securing a cluster: by `torc cluster secure`, or automatically at a node that is alone. Also a node's report of how
+//! it is protected.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,20 +10,21 @@ use torc_core::base::time::Wall;
 use torc_core::cluster::LinkSecurity;
 use torc_frontends::http::api::{NodeSecurity, SecureMember, SecurePlan, SecureRequest};
 use torc_frontends::http::{Code, HttpReply, Problem, rfc3339};
+use torc_host::security::certificate::{ClientCertificate, now_seconds};
+use torc_host::tls;
 
-use crate::shell::Shell;
 use crate::shell::admin::decisions::{decide, need_majority};
 use crate::shell::admin::users::no_randomness;
 use crate::shell::engine::notices::name;
-use crate::shell::security::{ClientCertificate, now_seconds};
-use crate::tls;
+use crate::shell::state::Shell;
 
-/// A node that is alone must first have elected itself, and have told its cluster of its release.
+/// The retry interval of a node that secures itself. It must first have elected itself and recorded its release in the
+/// cluster state.
 const TRY_EVERY: Duration = Duration::from_millis(20);
 
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
-    let config = &shell.common.config;
-    if node == shell.common.id {
+    let config = &shell.shared.config;
+    if node == shell.shared.id {
         let (is_tls, is_tls_only) = (config.is_secured(), config.is_tls_only());
         return Some(LinkSecurity { is_tls, is_tls_only });
     }
@@ -30,7 +32,7 @@ fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
 }
 
 pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let cluster = ring.cluster();
     if cluster.is_secured() {
         return Err(access::Refusal::Secured.into());
@@ -53,7 +55,7 @@ pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
 
 pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<HttpReply, Problem> {
     need_majority(shell).await?;
-    let (plan, ring) = (plan(shell)?, shell.common.ring());
+    let (plan, ring) = (plan(shell)?, shell.shared.ring());
     request.epoch.map_or(Ok(()), |seen| ring.cluster().expect(seen))?;
     let authority = tls::clients::new_authority(now_seconds()).map_err(no_randomness)?;
     let command = ring.cluster().securing(|node| link_to(shell, node), authority);
@@ -66,17 +68,18 @@ pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<Http
 }
 
 /// True for a node that is alone and has got its token or password, until its cluster is secured.
-pub(super) fn is_due_alone(shell: &Shell) -> bool {
-    let ring = shell.common.ring();
-    shell.common.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
+pub fn is_due_alone(shell: &Shell) -> bool {
+    let ring = shell.shared.ring();
+    shell.shared.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
 }
 
-/// A node that is alone needs no operator's word: there is nobody else whom its secrets could reach.
+/// Secures the cluster while this node is its only member. That needs no operator's consent, since there is no other
+/// node that the secrets could reach.
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
-    let mut rings = shell.common.rings();
-    while shell.common.config.is_tls_only() && !shell.common.ring().cluster().is_secured() {
-        if !is_due_alone(&shell) || shell.common.is_draining() {
-            // The others may leave. The sender lives as long as the node.
+    let mut rings = shell.shared.rings();
+    while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {
+        if !is_due_alone(&shell) || shell.shared.is_draining() {
+            // Wait for the next ring: the other members may leave. The sender lives as long as the node.
             drop(rings.changed().await);
         } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
             tracing::debug!(why = problem.message, "the node is not secured yet");
@@ -86,21 +89,21 @@ pub(super) async fn secure_alone(shell: Rc<Shell>) {
 }
 
 pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     let (trust, certificate) = (security.peer_trust(), security.client_certificate());
     let date = |seconds: u64| rfc3339(Wall(seconds * 1_000));
     NodeSecurity {
         node: config.name.clone(),
         secured: config.is_secured(),
-        cluster_secured: shell.common.ring().cluster().is_secured(),
+        cluster_secured: shell.shared.ring().cluster().is_secured(),
         allow: config.allow.iter().map(|allow| allow.name().to_owned()).collect(),
         tokens: trust.fingerprints.clone(),
         peer_certificate_expires: trust.expiry().map(date),
         client_certificate_expires: certificate.as_ref().and_then(|shown| shown.expires).map(date),
         own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
-        // It says where keys can be overheard.
+        // This list shows where keys can be overheard, so only a client with a key gets it.
         lacking: match rights {
-            Rights::Granted(_) => security.lacking.list(),
+            Rights::Granted(_) => security.insecure_clients.list(),
             Rights::Stranger | Rights::Open | Rights::Anonymous => Vec::new(),
         },
     }

@@ -8,16 +8,19 @@ use tokio::sync::Semaphore;
 use torc_core::access::{self, Access, Change, Key, KeyId, Rights};
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
 use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest, WantedKey};
+use torc_host::files::secrets;
+use torc_host::security::certificate::now_seconds;
+use torc_host::tls;
 
 use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority, undecided};
 use crate::shell::admin::securing;
-use crate::shell::security::now_seconds;
-use crate::shell::{Shell, seed};
-use crate::{secrets, tls};
+use crate::shell::state::Shell;
+use crate::shell::system::random::seed;
 
-/// A change names the revision that it was made for. If another one comes between, it is made again this often.
+/// How often a change of users is tried. It names the revision that it was made for, and is refused if another change
+/// comes first.
 const TRIES_MAX: usize = 16;
-/// So this node's own changes go one at a time.
+/// Makes this node's changes of users go one at a time, so that they don't refuse one another.
 static CHANGER: Semaphore = Semaphore::const_new(1);
 
 pub async fn answer(shell: &Shell, request: SecurityRequest, rights: &Rights) -> Result<HttpReply, Problem> {
@@ -79,18 +82,18 @@ async fn with_new_key(
     let is_drawn = password.is_none();
     let secret = password.map_or_else(secrets::draw, Ok).map_err(no_randomness)?;
     secrets::check_key(secret.expose()).map_err(|why| Problem::bad_request(format!("the key is refused: {why}")))?;
-    if shell.common.security.peer_trust().has_token(&secret) {
+    if shell.shared.security.peer_trust().has_token(&secret) {
         let text = "the key is refused: it is the cluster's token, with which its user could join the cluster";
         return Err(Problem::bad_request(text));
     }
     let key = Key {
         id: KeyId(seed()),
         hash: secrets::hash(secret.expose()),
-        created_ms: shell.common.clock.now().wall.0,
+        created_ms: shell.shared.clock.now().wall.0,
         secret: is_sigv4.then(|| secret.clone()),
     };
-    // The cluster does not know of the password file.
-    if shell.common.security.keyring().authenticate(None, key.hash).is_some() {
+    // The cluster state lacks the keys of `password_file`, so a clash with those is checked here.
+    if shell.shared.security.keyring().authenticate(None, key.hash).is_some() {
         return Err(access::Refusal::KeyTaken.into());
     }
     let changed = UserChanged {
@@ -116,7 +119,7 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
 }
 
 /// Has the cluster group make a change, and gives the members that have not confirmed it.
-pub(super) async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
+pub async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
     access(shell)?;
     need_majority(shell).await?;

@@ -2,9 +2,13 @@
 //! is that of the first shard.
 
 pub mod bursts;
-pub mod clock;
 pub mod completions;
+mod decisions;
 pub mod notices;
+mod pubsub;
+pub mod returns;
+pub mod slow_requests;
+pub mod subscriptions;
 pub mod waiters;
 
 use std::collections::VecDeque;
@@ -13,67 +17,65 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use torc_core::base::id::{BucketId, NodeId, OpId, RequestId, Token};
+use torc_core::base::id::{BucketId, NodeId, RequestId, Token};
 use torc_core::base::time::{Now, Time};
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{self, Snapshot};
 use torc_core::gossip::member::Usage;
 use torc_core::model::command::{Command, Options, Request};
-use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
-use torc_core::protocol::message::{Envelope, ForwardReply, Message};
+use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::presence::Change;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;
 use torc_store::Store;
 
-use crate::shell::TURN_INPUTS_MAX;
-use crate::shell::admin::Decisions;
 use crate::shell::budget::Budget;
-use crate::shell::common::Common;
-use crate::shell::engine::bursts::Burst;
-use crate::shell::engine::clock::Clock;
-use crate::shell::engine::waiters::{Slots, Subject, Waiter, Waiting, may_block};
-use crate::shell::metrics::counters::Measures;
-use crate::shell::metrics::hot_keys::HotKeys;
-use crate::shell::metrics::slow;
-use crate::shell::net::clients::{OWN_BYTES, Share};
-use crate::shell::net::presence::Follower;
-use crate::shell::net::published::Published;
-use crate::shell::peers::links::{Links, Postponed, Resumed};
+use crate::shell::clients::{MemoryShare, OWN_BYTES};
+use crate::shell::links::{Links, Postponed, Resumed, without_answer};
+use crate::shell::measures::hot_keys::HotKeys;
+use crate::shell::measures::requests::RequestMeasures;
+use crate::shell::shared::SharedState;
+use crate::shell::system::clock::Clock;
+use bursts::{Burst, TURN_INPUTS_MAX};
+use decisions::Decisions;
+use pubsub::DeliveryQueue;
+use subscriptions::RemoteClients;
+use waiters::{Slab, Subject, Waiter, Waiting, may_block};
 
-/// How often the clients' memory budget is recomputed, and the store is told whether there are any, in milliseconds.
+/// How often the clients' memory budget is recomputed, and the store is told whether clients are active, in
+/// milliseconds.
 const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
 pub struct Engine {
-    common: Arc<Common>,
+    shared: Arc<SharedState>,
     node: Node,
     store: Store,
     /// The connections to the other nodes.
     pub links: Links,
-    /// Request metrics.
-    pub measures: Measures,
+    pub measures: RequestMeasures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
     /// Proposals to the cluster group that requests wait for.
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
-    pub published: Rc<Published>,
-    presence: Follower,
+    pub pubsub: Rc<DeliveryQueue>,
+    remote_clients: RemoteClients,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Failures of messages that a full queue refused, to be fed back to the core.
     unsent: VecDeque<Input>,
-    waiters: Slots<Waiting>,
+    waiters: Slab<Waiting>,
     clock: Clock,
     now: Now,
     slow_us: u64,
     /// The part of the clients' memory budget that reads have taken.
-    share: Share,
+    share: MemoryShare,
     budget: Budget,
     budget_at: Time,
     /// The inputs whose messages and commits have not left yet.
@@ -84,59 +86,58 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer
-    /// than `slow_ms` are logged; 0 logs none.
-    pub fn new(mut node: Node, store: Store, mut links: Links, common: &Arc<Common>, out: Outbox) -> Self {
-        let (clock, budget) = (common.clock, Budget::of(&common.config));
+    /// Wraps a node that has just been created, and carries out its first effects, which are in `out`.
+    pub fn new(mut node: Node, store: Store, mut links: Links, shared: &Arc<SharedState>, out: Outbox) -> Self {
+        let (clock, budget) = (shared.clock, Budget::of(&shared.config));
         node.set_backlog_bytes_max(budget.backlog());
         node.set_hint_limits(budget.hints());
         links.share(budget.peer_queues());
-        common.clients.channels.limit_unread(budget.unread_messages());
-        common.clients.channels.roster.limit(budget.roster());
+        shared.clients.channels.limit_unread(budget.unread_messages());
+        shared.clients.channels.roster.limit(budget.subscription_registry());
         let mut engine = Self {
-            common: Arc::clone(common),
+            shared: Arc::clone(shared),
             node,
             store,
             links,
-            measures: Measures::default(),
+            measures: RequestMeasures::default(),
             hot_keys: HotKeys::default(),
             decisions: Decisions::default(),
-            published: Rc::new(Published::new(Arc::clone(&common.clients))),
-            presence: Follower::default(),
+            pubsub: Rc::new(DeliveryQueue::new(Arc::clone(&shared.clients))),
+            remote_clients: RemoteClients::default(),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),
-            waiters: Slots::default(),
+            waiters: Slab::default(),
             clock,
             now: clock.now(),
-            slow_us: common.config.slow_ms.saturating_mul(1_000),
-            share: Share::new(Arc::clone(&common.clients)),
+            slow_us: shared.config.slow_ms.saturating_mul(1_000),
+            share: MemoryShare::new(Arc::clone(&shared.clients)),
             budget,
             budget_at: Time(0),
             burst: Rc::default(),
             due: Time::NEVER,
             health: StoreHealth::default(),
         };
-        engine.on_ring(common.ring());
+        engine.on_ring(shared.ring());
         engine.run_effects();
-        let address = common.config.advertised_to_clients();
+        let address = shared.config.advertised_to_clients();
         engine.node.serve_clients(engine.now, &address, &mut engine.out);
         engine.run_effects();
         engine
     }
 
-    /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first
+    /// Reads the clocks and updates the memory budget for reads. Call it at the start of every turn, before the first
     /// input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
-        // Many tasks may run before the one that ends the burst. The disk need not wait for them.
+        // Many tasks may run before the one that ends the burst, so a long burst's commits are written now.
         if self.burst.is_long(self.now.time) {
             self.store.write_out();
         }
-        self.published.begin_turn();
+        self.pubsub.begin_turn();
         if self.now.time >= self.budget_at {
             self.budget_at = self.now.time.plus_ms(BUDGET_MS);
-            self.common
+            self.shared
                 .clients
                 .memory_budget
                 .set_spare(self.budget.clients(self.held_bytes()));
@@ -155,10 +156,10 @@ impl Engine {
 
     /// What the node holds beside the store and the clients' shared memory.
     fn held_bytes(&self) -> usize {
-        let connections = self.common.clients.open() * OWN_BYTES;
-        let roster = self.common.clients.channels.roster.bytes();
+        let connections = self.shared.clients.open() * OWN_BYTES;
+        let roster = self.shared.clients.channels.roster.bytes();
         let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
-        in_core + self.links.queued_bytes() + self.published.bytes() + roster + connections
+        in_core + self.links.queued_bytes() + self.pubsub.bytes() + roster + connections
     }
 
     /// The clocks of this turn.
@@ -194,8 +195,8 @@ impl Engine {
 
     /// Runs a command that arrived at `since` on another thread, which could not try the in-memory fast path itself.
     pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
-        // That path reserves no memory, and the other thread keeps whatever it is handed.
-        if self.common.clients.memory_budget.is_short() {
+        // Skip the fast path while memory is short: it reserves none, and the other thread keeps whatever it is handed.
+        if self.shared.clients.memory_budget.is_short() {
             self.update_memory_budget();
             return self.request_of(command, waiter, since);
         }
@@ -219,7 +220,7 @@ impl Engine {
         let may_block = may_block(&command);
         if may_block {
             waiter.blocks_as(self.waiters.next_number());
-            self.common
+            self.shared
                 .clients
                 .blocked
                 .fetch_add(waiter.is_for_client().into(), Ordering::Relaxed);
@@ -237,7 +238,7 @@ impl Engine {
         self.run_effects();
     }
 
-    /// Nobody waits for the blocking command of this number any more.
+    /// Cancels the blocking command with this number, for which nobody waits any more.
     pub fn abandon(&mut self, number: u32) {
         self.begin_turn();
         self.step(Input::Abandon(RequestId(u64::from(number))));
@@ -248,20 +249,20 @@ impl Engine {
         self.step(Input::Publish { channel, message });
     }
 
-    /// Subscriptions or connections of this node's clients have changed.
-    pub fn change_presence(&mut self, changes: Vec<Change>) {
+    /// Tells the core that subscriptions or connections of this node's clients have changed.
+    pub fn change_subscriptions(&mut self, changes: Vec<Change>) {
         self.begin_turn();
         self.step(Input::Presence(changes));
     }
 
-    /// This node is about to stop: all nodes send clients to another one from now on.
+    /// Makes all nodes send Sentinel and Cluster clients elsewhere, because this node is about to stop.
     pub fn withdraw(&mut self) {
         self.begin_turn();
         self.step(Input::Withdraw);
     }
 
     /// Updates the topology that clients are given.
-    pub fn look_at_clients(&mut self) {
+    pub fn refresh_topology(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtClients);
     }
@@ -279,14 +280,14 @@ impl Engine {
         }
     }
 
-    /// Bytes have come from a peer, and all its whole messages were handed over.
+    /// Tells the core that bytes are arriving from a peer, and that all its complete messages were handed over.
     pub fn arriving(&mut self, from: NodeId) {
         self.step(Input::Arriving { from });
     }
 
     /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses
     /// those that have waited too long. True if there is more to do in another turn.
-    pub fn go_on_reading(&mut self, from: NodeId) -> bool {
+    pub fn resume_reads(&mut self, from: NodeId) -> bool {
         for _ in 0..TURN_INPUTS_MAX {
             let Some(resumed) = self.links.next_postponed(from, self.now.time) else {
                 return false;
@@ -303,12 +304,12 @@ impl Engine {
         true
     }
 
-    /// A connection to a peer came up or went away.
+    /// Tells the core that the connection to a peer came up or went down.
     pub fn peer(&mut self, node: NodeId, up: bool) {
         self.step(Input::Peer { node, up });
     }
 
-    /// This node is about to stop: the others give their commands to other replicas from now on.
+    /// Makes the other nodes give their commands to other replicas, because this node is about to stop.
     pub fn leave(&mut self) {
         self.begin_turn();
         self.step(Input::Leave);
@@ -322,8 +323,8 @@ impl Engine {
         }
     }
 
-    /// Asks the nodes of all consistent buckets what they know. Their answers come later.
-    pub fn look_at_groups(&mut self) {
+    /// Asks the replicas of all consistent buckets for their status. Their answers come later.
+    pub fn poll_groups(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtGroups);
     }
@@ -340,13 +341,13 @@ impl Engine {
         self.step(Input::Snapshot(snapshot));
     }
 
-    /// An operator wants the cluster group founded anew without these members.
+    /// Founds the cluster group anew without these members, on an operator's order.
     pub fn rescue(&mut self, lost: Vec<NodeId>) {
         self.begin_turn();
         self.step(Input::Rescue(lost));
     }
 
-    /// What this node has measured of itself.
+    /// Gives the core this node's resource usage, which gossip spreads.
     pub fn set_usage(&mut self, usage: Usage) {
         self.node.set_usage(usage);
     }
@@ -371,7 +372,7 @@ impl Engine {
         self.node.set_scrub_period_ms(period_ms);
     }
 
-    /// A store effect is answered.
+    /// Hands the core a reply of the store, also for the other operations that the same reply answers.
     pub fn stored(&mut self, token: Token, reply: StoreReply) {
         for other in self.store.answered(token, &reply) {
             let reply = reply.clone();
@@ -381,7 +382,8 @@ impl Engine {
         self.run_effects();
     }
 
-    /// The store's health has changed.
+    /// Logs a change of the store's health, such as a full disk, and passes it to the core, which then refuses or
+    /// accepts writes.
     pub fn store_health(&mut self, health: StoreHealth) {
         if health != self.health {
             notices::store_health(self.health, health);
@@ -401,7 +403,7 @@ impl Engine {
         }
         self.store.write_out();
         self.links.write_out();
-        self.common.set_peers_wall_at_start(self.node.peers_wall_at_start());
+        self.shared.set_peers_wall_at_start(self.node.peers_wall_at_start());
         self.due = self.node.next_deadline().max(self.now.time);
         self.due
     }
@@ -450,14 +452,14 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    // A node of an older release lets its clients publish there.
+                    // Clients may not publish on Sentinel's channels, but a node of an older release lets them.
                     Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
                     Effect::Published { channel, message } if channel == torc_redis::CLIENTS_CHANNEL => {
-                        self.common.clients.shared.mailboxes.on_message(&message);
+                        self.shared.clients.resp.mailboxes.on_message(&message);
                     }
-                    Effect::Published { channel, message } => self.published.put(&channel, &message),
-                    Effect::Presence(update) => self.presence.on_update(update, &self.common),
-                    Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),
+                    Effect::Published { channel, message } => self.pubsub.put(&channel, &message),
+                    Effect::Presence(update) => self.remote_clients.on_update(update, &self.shared),
+                    Effect::Topology(topology) => self.remote_clients.on_topology(&topology, &self.shared),
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }
@@ -483,8 +485,8 @@ impl Engine {
 
     fn on_ring(&mut self, ring: Arc<Ring>) {
         let members = ring.members().iter().map(|member| member.id);
-        self.links.set_peers(members.filter(|id| *id != self.common.id));
-        self.common.set_ring(ring);
+        self.links.set_peers(members.filter(|id| *id != self.shared.id));
+        self.shared.set_ring(ring);
     }
 
     /// Queues a message. If the queue is full, whoever waits for it is notified, here or at the peer.
@@ -500,7 +502,7 @@ impl Engine {
                 let (op, attempt) = (reply.op, 0);
                 self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {
-                // Short, so it is accepted however long the queue is.
+                // The substitute is short, so it is accepted however long the queue is.
                 let unknown = Envelope {
                     message: Message::ForwardReply(without_answer(reply.op)),
                     ..envelope.clone()
@@ -525,17 +527,17 @@ impl Engine {
         };
         let took_us = self.now.time.0.saturating_sub(waiting.started.0);
         if waiting.may_block {
-            self.common
+            self.shared
                 .clients
                 .blocked
                 .fetch_sub(waiting.waiter.is_for_client().into(), Ordering::Relaxed);
         } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
-                slow::note(&self.common, request, &waiting, took_us / 1_000, &outcome);
+                slow_requests::note(&self.shared, request, &waiting, took_us / 1_000, &outcome);
             }
         }
-        // The client accounts for what it receives, and needs that part of the budget back.
+        // From here on the client accounts for the outcome's memory, so the reads' share must release it first.
         self.share.holds(self.node.read_budget_taken());
         waiting.waiter.answer(outcome);
         self.update_memory_budget();
@@ -546,16 +548,8 @@ impl Engine {
             self.decisions.on_decided(command, *result);
         }
         self.measures.noticed(notice);
-        notices::log(notice, self.node.ring(), &self.common.ring());
+        notices::log(notice, self.node.ring(), &self.shared.ring());
     }
-}
-
-/// The reply to a forwarded command whose outcome is too large for the queue: the command ran, but its result is lost.
-pub(crate) fn without_answer(op: OpId) -> ForwardReply {
-    let cause = Cause::Unavailable("the answer was too long for the queue between two nodes".into());
-    let certainty = Certainty::Unknown;
-    let outcome = Outcome::Failed(Failure { cause, certainty });
-    ForwardReply { op, outcome }
 }
 
 /// Counts the keys that a client names. Watching a key does not make it hot.

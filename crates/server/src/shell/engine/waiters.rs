@@ -14,16 +14,20 @@ use torc_frontends::requests::Operation;
 use torc_frontends::resp::Ticket;
 use torc_txn::LanguageId;
 
-use crate::shell::net::clients::Client;
-use crate::shell::net::shards::Returns;
+use crate::shell::clients::Client;
+use crate::shell::engine::returns::Returns;
 
 /// Where an outcome goes.
 #[derive(Debug)]
 pub enum Waiter {
     /// To a client's connection on this thread, which may have ended.
     Client(Rc<Client>, Ticket),
-    /// To whoever waits in a slot of another shard, for the client at this address.
-    Shard(Rc<Returns>, u32, SocketAddr),
+    /// To the waiter in a slot of another shard.
+    Shard {
+        returns: Rc<Returns>,
+        slot: u32,
+        client: SocketAddr,
+    },
     /// To a task of a backup, on its own thread.
     Task(oneshot::Sender<Outcome>),
 }
@@ -33,16 +37,16 @@ impl Waiter {
     pub fn answer(self, outcome: Outcome) {
         match self {
             Self::Client(client, ticket) => client.put(ticket, outcome),
-            Self::Shard(returns, slot, _) => returns.put(slot, outcome),
+            Self::Shard { returns, slot, .. } => returns.put(slot, outcome),
             Self::Task(sender) => drop(sender.send(outcome)),
         }
     }
 
-    /// Notes that its command blocks, and can be abandoned under this number until it is answered.
+    /// Notes that the waiter's command blocks, and can be abandoned under this number until it is answered.
     pub fn blocks_as(&self, number: u32) {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
-            Self::Shard(returns, slot, _) => returns.blocks_as(*slot, number),
+            Self::Shard { returns, slot, .. } => returns.blocks_as(*slot, number),
             Self::Task(_) => {}
         }
     }
@@ -55,7 +59,7 @@ impl Waiter {
     pub fn client(&self) -> SocketAddr {
         match self {
             Self::Client(client, _) => client.address(),
-            Self::Shard(_, _, address) => *address,
+            Self::Shard { client, .. } => *client,
             Self::Task(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         }
     }
@@ -70,13 +74,13 @@ pub fn may_block(command: &Command) -> bool {
 #[derive(Debug)]
 pub struct Waiting {
     pub waiter: Waiter,
-    /// For the metrics.
+    /// The kind of request, for the metrics.
     pub operation: Operation,
-    /// When it came.
+    /// When the request arrived.
     pub started: Time,
-    /// It may wait for other clients, so its time says nothing about the node.
+    /// The command may wait for other clients, so its duration says nothing about the node.
     pub may_block: bool,
-    /// For the log.
+    /// What the log says of the request if it is slow.
     pub subject: Subject,
 }
 
@@ -88,9 +92,9 @@ pub struct Subject {
     pub key: Option<Bytes>,
     /// The client's id for the request.
     pub client_id: Option<ClientRequestId>,
-    /// How many there are.
+    /// How many commands the request has.
     pub commands: usize,
-    /// That of its job, in a consistent bucket.
+    /// The language of the request's job, in a consistent bucket.
     pub language: Option<LanguageId>,
 }
 
@@ -119,15 +123,15 @@ impl Subject {
     }
 }
 
-/// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch
-/// the next slot.
+/// Waiters, each under a small number. Numbers are reused in the order in which they were freed, which lets the
+/// processor prefetch the next entry.
 #[derive(Debug)]
-pub struct Slots<T> {
+pub struct Slab<T> {
     slots: Vec<Option<T>>,
     free: VecDeque<u32>,
 }
 
-impl<T> Default for Slots<T> {
+impl<T> Default for Slab<T> {
     fn default() -> Self {
         Self {
             slots: Vec::new(),
@@ -136,7 +140,7 @@ impl<T> Default for Slots<T> {
     }
 }
 
-impl<T> Slots<T> {
+impl<T> Slab<T> {
     pub fn next_number(&self) -> u32 {
         self.free.front().copied().unwrap_or(self.slots.len() as u32)
     }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use torc_backup::{Error, save};
@@ -11,67 +11,57 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, JobKind};
 use torc_frontends::findings::table;
 use torc_frontends::http::rfc3339;
+use torc_host::archive::{self, REQUEST_TIME_MAX};
+use torc_host::checkup::backup_unusable;
+use torc_host::config::BackupConfig;
 
 use super::{Report, now, on_thread, uptime_ms};
-use crate::archive::{self, REQUEST_PATIENCE};
-use crate::checkup::backup_unusable;
-use crate::config::BackupConfig;
-use crate::shell::Shell;
+use crate::shell::state::Shell;
+use crate::shell::state::health::BackupTargetHealth;
 
-/// How often the key, the credentials and a folder are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Requests to S3 cost money. So it is asked for a minute after each backup, and then only at every so many looks.
-const LOOKS_AFTER_A_BACKUP: u64 = 6;
-const LOOKS_BETWEEN_REQUESTS: u64 = 60;
+/// How often the key, the credentials and a target that is a folder are checked.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
+/// Requests to S3 cost money. So S3 is asked at each check for a minute after a backup, and then only at every
+/// `CHECKS_BETWEEN_REQUESTS`th.
+const CHECKS_AFTER_A_BACKUP: u64 = 6;
+const CHECKS_BETWEEN_REQUESTS: u64 = 60;
 
-/// What the last looks at the target have found.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Target {
-    why_unusable: Option<String>,
-    /// Why the last request to it has failed.
-    why_unreadable: Option<String>,
-    why_undeleted: Option<String>,
-    /// The ID of the last good backup, and why this node could not restore it.
-    lost: Option<(Arc<str>, String)>,
-    /// The path of that backup's manifest, and the age of the file of keys with which this node has opened it.
-    opened: Option<(String, Option<SystemTime>)>,
-}
-
-/// Runs as long as the node, if it has a target.
+/// Checks the backup target periodically, until the node stops. Returns at once if no target is configured.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
-    let config = &shell.common.config.backup;
-    let (mut last_backup, mut looks) = (None, 0);
+    let config = &shell.shared.config.backup;
+    let (mut last_backup, mut checks) = (None, 0);
     while !config.to.is_empty() {
-        let cluster = Arc::clone(shell.common.ring().cluster());
+        let cluster = Arc::clone(shell.shared.ring().cluster());
         let ended = cluster.backups().last(JobKind::Backup).map(|(job, _)| job.number);
-        looks = if std::mem::replace(&mut last_backup, ended) == ended {
-            looks + 1
+        checks = if std::mem::replace(&mut last_backup, ended) == ended {
+            checks + 1
         } else {
             0
         };
         let (own, before) = (config.clone(), shell.health.borrow().target.clone());
-        let is_due = looks < LOOKS_AFTER_A_BACKUP || looks % LOOKS_BETWEEN_REQUESTS == 0;
+        let is_due = checks < CHECKS_AFTER_A_BACKUP || checks % CHECKS_BETWEEN_REQUESTS == 0;
         let reads = ended.is_some() && (is_due || config.s3().is_none() || before.why_unreadable.is_some());
-        let mut looked = std::pin::pin!(on_thread(move || before.look(&own, reads.then_some(&cluster))));
-        let found = match timeout(6 * REQUEST_PATIENCE, &mut looked).await {
+        let mut checking = std::pin::pin!(on_thread(move || before.check(&own, reads.then_some(&cluster))));
+        let found = match timeout(6 * REQUEST_TIME_MAX, &mut checking).await {
             Ok(found) => found,
             Err(_) => {
                 shell.health.borrow_mut().target.why_unusable = Some(format!("{} gives no answer", config.to));
-                // No second thread gets stuck on a folder that hangs.
-                looked.await
+                // Keep waiting for this check, so that no second thread gets stuck on a folder that hangs.
+                checking.await
             }
         };
-        shell.health.borrow_mut().target = found.unwrap_or_else(|| Target {
+        shell.health.borrow_mut().target = found.unwrap_or_else(|| BackupTargetHealth {
             why_unusable: Some("the node has no thread to look at the target".into()),
-            ..Target::default()
+            ..BackupTargetHealth::default()
         });
-        sleep(LOOK_EVERY).await;
+        sleep(CHECK_EVERY).await;
     }
 }
 
-impl Target {
-    /// Looks at this machine's files, and with a cluster also at what the target has of that. It may block.
-    fn look(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
+impl BackupTargetHealth {
+    /// Checks the key and the credentials. If `cluster` is given, also checks that the target has its last good backup.
+    /// It may block.
+    fn check(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
         self.why_unusable = archive::why_unusable(config);
         if let Some(cluster) = cluster.filter(|_| self.why_unusable.is_none()) {
             let read = archive::block_on(self.read(config, cluster));
@@ -107,7 +97,7 @@ impl Target {
 }
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
-    let (ring, health) = (shell.common.ring(), shell.health.borrow());
+    let (ring, health) = (shell.shared.ring(), shell.health.borrow());
     let backups = ring.cluster().backups();
     let target = &health.target;
     report.extend(
@@ -140,7 +130,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     {
         report.add(table::BACKUP_FAILED.found(format!("the last verification of a backup has failed: {why}")));
     }
-    let config = &shell.common.config.backup;
+    let config = &shell.shared.config.backup;
     let why_not = health.why_no_backup.as_ref();
     if why_not.is_some() || backups.is_overdue(config.every_ms(), now(shell).wall.0, uptime_ms(shell)) {
         let last = match &backups.last_good {
@@ -156,7 +146,8 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     }
 }
 
-/// Only the last backup's number is known, so after a failed one the dates have to tell.
+/// True if a good backup is newer than the last verification. Only the last backup's job number is known, so if that
+/// one has failed, the dates are compared.
 fn has_good_backup_since_verification(backups: &Backups) -> bool {
     match (backups.last(JobKind::Backup), backups.last(JobKind::Verification)) {
         (Some((backup, None)), Some((check, _))) => backup.number > check.number,

@@ -7,19 +7,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use torc_frontends::findings::table;
-use torc_frontends::http::api::{CheckupView, Finding};
+use torc_frontends::http::api::CheckupView;
+use torc_host::config::Config;
+use torc_host::files::secrets;
+use torc_host::{archive, checkup};
 
 use super::on_thread;
-use crate::config::Config;
-use crate::shell::Shell;
-use crate::{archive, checkup, secrets};
+use crate::shell::state::Shell;
+use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
-/// Less than a relayed request may take.
+/// How long a request waits for the checks. It is less than a relayed request may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// A result that nobody has fetched for so long describes the past.
+/// A result that nobody has fetched for this long is stale, and the checks run again.
 const FRESH_FOR: Duration = Duration::from_secs(5);
 
-/// The settings with which a cluster behaves alike, whichever node leads or is asked. None is a secret.
+/// The settings that must be equal at all nodes, so that the cluster behaves the same whichever node leads or is asked.
+/// None is a secret.
 const SHARED: [&str; 22] = [
     "allow",
     "backup.endpoint",
@@ -45,20 +48,9 @@ const SHARED: [&str; 22] = [
     "sentinel_names",
 ];
 
-/// The checks that run, or their result until it is fetched. Only one run goes on at a time.
-pub(super) type Running = watch::Receiver<Option<Checked>>;
-
-#[derive(Clone, Debug)]
-pub(super) struct Checked {
-    at: Instant,
-    findings: Vec<Finding>,
-    /// What stands for `backup.key_file`; `None` if that can't be read.
-    key_id: Option<String>,
-}
-
 pub async fn answer(shell: &Shell) -> CheckupView {
-    let config = &shell.common.config;
-    let is_current = |running: &Running| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
+    let config = &shell.shared.config;
+    let is_current = |running: &RunningCheckup| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
     let current = shell.health.borrow_mut().checkup.take().filter(is_current);
     let mut running = current.unwrap_or_else(|| begin(config.clone()));
     shell.health.borrow_mut().checkup = Some(running.clone());
@@ -71,13 +63,13 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     }
     CheckupView {
         name: config.name.clone(),
-        now_ms: shell.common.clock.now().wall.0,
+        now_ms: shell.shared.clock.now().wall.0,
         settings,
         findings: checked.map(|checked| checked.findings),
     }
 }
 
-fn begin(config: Config) -> Running {
+fn begin(config: Config) -> RunningCheckup {
     let (done, running) = watch::channel(None);
     tokio::task::spawn_local(async move {
         let work = move || {
@@ -95,18 +87,18 @@ fn begin(config: Config) -> Running {
         };
         let (findings, key_id) = on_thread(work).await.unwrap_or_else(no_thread);
         let at = Instant::now();
-        done.send_replace(Some(Checked { at, findings, key_id }));
+        done.send_replace(Some(CheckupResult { at, findings, key_id }));
     });
     running
 }
 
 fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     let all = serde_json::to_value(config).unwrap_or_default();
     let value = |name: &str| name.split('.').fold(&all, |table, field| &table[field]).to_string();
     let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));
     // The cluster's drawn secret salts the fingerprints, so they can't be used to guess a password.
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let salt = ring.cluster().access().and_then(|access| access.secret());
     let fingerprint = |secret: &[u8]| {
         let hash = secrets::hash(&[salt.map_or(&[][..], |salt| salt.expose()), secret].concat());

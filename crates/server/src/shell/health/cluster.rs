@@ -6,9 +6,10 @@ use torc_frontends::findings::table;
 use torc_frontends::http::api::{Blocked, BucketGroupView, GroupState};
 
 use super::{Report, splits};
-use crate::shell::Shell;
-use crate::shell::admin::scaling;
+use crate::shell::autoscaler;
 use crate::shell::engine::notices::name;
+use crate::shell::links::LinkReport;
+use crate::shell::state::Shell;
 
 const CLOCK_SKEW_MS_MAX: u64 = 2_000;
 
@@ -51,15 +52,15 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         );
         report.add(table::REPLICAS_SHARE_MACHINE.found(cause));
     }
-    if let Some(why) = scaling::view(shell).and_then(|scaling| scaling.failure) {
+    if let Some(why) = autoscaler::view(shell).and_then(|scaling| scaling.failure) {
         report.add(table::SCALING_FAILS.found(format!("the autoscaler's last order has failed: {why}")));
     }
 }
 
 fn check_peers(shell: &Shell, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.common.ring());
+    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
     let node = engine.node();
-    for (id, is_up, ..) in engine.links.stats() {
+    for LinkReport { peer: id, is_up, .. } in engine.links.stats() {
         let peer = name(&ring, id);
         let unreachable = |cause| table::PEER_UNREACHABLE.found(cause).about("peer", &peer);
         if !is_up {
@@ -112,7 +113,7 @@ fn check_group(group: &BucketGroupView, report: &mut Report) {
 }
 
 fn check_size(shell: &Shell, report: &mut Report) {
-    let ring = shell.common.ring();
+    let ring = shell.shared.ring();
     let is_alone = ring.members().len() == 1;
     if let Some(warning) = shell.join_warning.as_ref().filter(|_| is_alone) {
         report.add(table::JOIN_IGNORED.found(warning));

@@ -1,12 +1,15 @@
 //! A node's findings: what is wrong with it and its cluster now. Their kinds are in `torc_frontends::findings`.
 //!
-//! Most are read off the node's state when somebody asks. Those about counters and files need a task that watches.
+//! Most findings are derived from the node's state when somebody asks. Those about counters and the backup target come
+//! from periodic tasks.
 
 mod backups;
 pub mod checkup;
 mod cluster;
 mod counters;
 mod disk;
+mod full_disk;
+pub mod readiness;
 mod splits;
 
 use std::collections::BTreeSet;
@@ -17,29 +20,18 @@ use torc_core::base::time::{Now, Wall};
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_frontends::findings::{SUBJECT_LABELS, Source, table};
 use torc_frontends::http::api::Finding;
+use torc_host::security::certificate::now_seconds;
+use torc_host::security::files::exceptions;
 
-use crate::shell::Shell;
-use crate::shell::metrics::exposition::{Exposition, Labels};
-use crate::shell::security::{exceptions, now_seconds};
-
-/// What findings need beyond the node's present state.
-#[derive(Debug, Default)]
-pub struct Health {
-    counters: counters::Watch,
-    target: backups::Target,
-    /// Why this node could not begin the backup that is due.
-    pub why_no_backup: Option<String>,
-    /// Why ports that the settings ask for are not open.
-    pub closed_ports: Vec<String>,
-    checkup: Option<checkup::Running>,
-}
+use crate::shell::measures::exposition::{Exposition, Labels};
+use crate::shell::state::Shell;
 
 /// The findings of one moment.
 #[derive(Debug, Default)]
 pub struct Report {
     /// The most severe first.
     pub findings: Vec<Finding>,
-    /// A sentence for each. Scripts match on them, so their words stay from release to release.
+    /// One sentence for each finding. Scripts match on these, so their wording must not change between releases.
     pub warnings: Vec<String>,
 }
 
@@ -52,20 +44,20 @@ impl Report {
         findings.into_iter().for_each(|finding| self.add(finding));
     }
 
-    /// For a finding whose warning says more than its cause.
+    /// Adds a finding whose warning says more than its cause.
     fn add_worded(&mut self, warning: String, finding: Finding) {
         self.warnings.push(warning);
         self.findings.push(finding);
     }
 }
 
-/// Starts the tasks that watch, which run as long as the node.
+/// Starts the periodic checks, which run as long as the node.
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
 
-/// Keys are named only if these rights may read them.
+/// The node's current findings. They name a key only if `rights` may read it.
 pub fn report(shell: &Shell, rights: &Rights) -> Report {
     let mut report = Report::default();
     cluster::check(shell, &mut report);
@@ -90,7 +82,7 @@ fn check_ports(shell: &Shell, report: &mut Report) {
     for why in &shell.health.borrow().closed_ports {
         report.add(table::PORT_CLOSED.found(why));
     }
-    let (name, ring) = (&shell.common.config.memcached.bucket, shell.common.ring());
+    let (name, ring) = (&shell.shared.config.memcached.bucket, shell.shared.ring());
     let is_consistent = |bucket: &Bucket| *bucket.name == **name && bucket.mode == Mode::Consistent;
     if !name.is_empty() && !ring.catalog().iter().any(|bucket| is_consistent(bucket)) {
         let cause = format!("memcached is not served: `memcached.bucket` is '{name}', which is no consistent bucket");
@@ -100,7 +92,7 @@ fn check_ports(shell: &Shell, report: &mut Report) {
 }
 
 fn check_security(shell: &Shell, report: &mut Report) {
-    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (config, security) = (&shell.shared.config, &shell.shared.security);
     report.extend(security.findings(now_seconds()));
     report.extend(exceptions(config));
     if let tokens @ 2.. = security.peer_trust().fingerprints.len() {
@@ -109,8 +101,8 @@ fn check_security(shell: &Shell, report: &mut Report) {
     }
 }
 
-/// Runs work that may hang on a thread of its own; `None` if there is none. The runtime's own threads would keep a
-/// node from stopping.
+/// Runs work that may hang on a thread of its own; `None` if no thread could be started. On the runtime's blocking
+/// threads it would keep the node from stopping.
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("torc-checkup".into());
@@ -118,25 +110,26 @@ async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static)
     result.await.ok()
 }
 
-/// The time that a test has injected.
+/// How far a test has moved the findings' clocks forward, by fault injection.
 fn age_ms(shell: &Shell) -> u64 {
     u64::from(shell.faults.borrow().age_seconds.unwrap_or(0)) * 1_000
 }
 
 /// The clocks by which findings are judged.
 fn now(shell: &Shell) -> Now {
-    let (now, age_ms) = (shell.common.clock.now(), age_ms(shell));
+    let (now, age_ms) = (shell.shared.clock.now(), age_ms(shell));
     Now {
         time: now.time.plus_ms(age_ms),
-        wall: Wall(shell.common.agreed_wall(now).0 + age_ms),
+        wall: Wall(shell.shared.agreed_wall(now).0 + age_ms),
     }
 }
 
 fn uptime_ms(shell: &Shell) -> u64 {
-    shell.common.started.elapsed().as_millis() as u64 + age_ms(shell)
+    shell.shared.started.elapsed().as_millis() as u64 + age_ms(shell)
 }
 
-/// For `/metrics`: a series for each finding and subject, and one of 0 for each kind that has none.
+/// Adds the metric `torc_finding`: a series of 1 for each finding and subject, and one of 0 for each kind that has
+/// none.
 pub fn expose(shell: &Shell, exposition: &mut Exposition) {
     let findings = report(shell, &Rights::Stranger).findings;
     let mut series = Vec::new();

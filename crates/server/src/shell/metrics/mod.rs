@@ -4,31 +4,28 @@ mod background;
 mod backups;
 mod cluster;
 mod coordination;
-pub mod counters;
-pub mod dynamodb;
-pub mod exposition;
 mod groups;
-pub mod history;
-pub mod hot_keys;
 mod peers;
-pub mod process;
 mod security;
 pub mod slow;
+pub mod stats;
 mod store;
 
 use torc_frontends::requests::{Operation, RequestCounts, Verdict};
 
-use crate::shell::Shell;
-use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Latency, Measures};
-use crate::shell::metrics::exposition::{Exposition, Histogram, Labels};
-use crate::shell::net::clients::State;
+use crate::shell::clients::State;
+use crate::shell::measures::exposition::{Exposition, Labels};
+use crate::shell::measures::requests::{RequestMeasures, histogram};
+use crate::shell::state::Shell;
+use crate::shell::system::process;
+use crate::shell::{autoscaler, health};
 
 /// The Prometheus text of this moment.
 pub fn text(shell: &Shell) -> String {
     let mut exposition = Exposition::default();
     let engine = shell.engine.borrow();
-    requests(shell.common.requests(), &engine.measures, &mut exposition);
-    shell.common.dynamodb.expose(engine.now().time, &mut exposition);
+    requests(shell.shared.requests(), &engine.measures, &mut exposition);
+    shell.shared.dynamodb.expose(engine.now().time, &mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);
     cluster::cluster(engine.node(), &mut exposition);
@@ -38,15 +35,15 @@ pub fn text(shell: &Shell) -> String {
     clients(shell, &mut exposition);
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
-    crate::shell::admin::scaling::expose(shell, &mut exposition);
-    backups::backups(&shell.common, &mut exposition);
-    security::security(&shell.common, &mut exposition);
+    autoscaler::expose(shell, &mut exposition);
+    backups::backups(&shell.shared, &mut exposition);
+    security::security(&shell.shared, &mut exposition);
     process(shell, &mut exposition);
-    crate::shell::health::expose(shell, &mut exposition);
+    health::expose(shell, &mut exposition);
     exposition.text()
 }
 
-fn requests(requests: &RequestCounts, measures: &Measures, exposition: &mut Exposition) {
+fn requests(requests: &RequestCounts, measures: &RequestMeasures, exposition: &mut Exposition) {
     let mut counts = Vec::new();
     let mut latencies = Vec::new();
     for operation in Operation::ALL {
@@ -81,17 +78,6 @@ fn requests(requests: &RequestCounts, measures: &Measures, exposition: &mut Expo
     exposition.counters("torc_events", "Events that the log tells of", events.collect());
 }
 
-fn histogram(latency: &Latency) -> Histogram {
-    let bounds = LATENCY_BOUNDS_US
-        .iter()
-        .map(|&us| us as f64 / 1e6)
-        .chain([f64::INFINITY]);
-    Histogram {
-        buckets: bounds.zip(latency.counts).collect(),
-        sum: latency.sum_us as f64 / 1e6,
-    }
-}
-
 fn clients(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_requests_in_flight",
@@ -101,17 +87,17 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_request_bytes_in_flight",
         "Bytes of requests and answers that client connections hold, beyond the little that each may",
-        shell.common.clients.memory_budget.taken() as f64,
+        shell.shared.clients.memory_budget.taken() as f64,
     );
-    let (accepted, refused) = shell.common.clients.counts();
+    let (accepted, refused) = (shell.shared.clients.accepted(), shell.shared.clients.refused());
     exposition.gauge(
         "torc_client_connections",
         "Open client connections",
-        shell.common.clients.open() as f64,
+        shell.shared.clients.open() as f64,
     );
-    let watchers = shell.common.clients.watchers.load(std::sync::atomic::Ordering::Relaxed);
+    let watchers = shell.shared.clients.watchers.load(std::sync::atomic::Ordering::Relaxed);
     exposition.gauge("torc_watchers", "Open watches", watchers as f64);
-    let by_shard = shell.common.clients.open_by_shard().enumerate();
+    let by_shard = shell.shared.clients.open_by_shard().enumerate();
     exposition.gauges(
         "torc_shard_client_connections",
         "Open client connections of each shard; the first, which runs the core, has some only if it is alone",
@@ -134,7 +120,7 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
         "Client connections ended because nothing was asked, a request did not arrive or answers were not read for too \
          long",
         shell
-            .common
+            .shared
             .clients
             .timed_out()
             .filter(|&(state, _)| state != State::Waiting)
@@ -147,22 +133,22 @@ fn process(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_uptime_seconds",
         "Since this process began to serve",
-        shell.common.started.elapsed().as_secs_f64(),
+        shell.shared.started.elapsed().as_secs_f64(),
     );
     exposition.gauge(
         "torc_resident_memory_bytes",
         "Resident memory of this process",
-        crate::shell::metrics::process::resident_bytes() as f64,
+        process::resident_bytes() as f64,
     );
     exposition.counter_of(
         "torc_cpu_seconds",
         "CPU time of this process, user and system",
-        crate::shell::metrics::process::cpu_seconds(),
+        process::cpu_seconds(),
     );
     exposition.counters_of(
         "torc_thread_cpu_seconds",
         "CPU time of this process by thread: the node's, which runs the core, its shards', the store's",
-        crate::shell::metrics::process::thread_cpu_seconds()
+        process::thread_cpu_seconds()
             .into_iter()
             .map(|(thread, seconds)| (vec![("thread", thread)], seconds))
             .collect(),

@@ -10,9 +10,10 @@ use torc_core::access::{Credential, Denied, Identity};
 use crate::logging::AUDIT;
 use crate::shell::security::lock;
 
-/// Anybody can cause a refusal, and must not be able to fill the disk or crowd out other lines.
+/// The most refusals that are logged in a second. Anybody can cause one, and must not be able to fill the disk or crowd
+/// out other lines.
 const REFUSALS_PER_SECOND: u32 = 10;
-/// Of an action, which names a path and perhaps grants.
+/// The longest action that is logged. An action names a path and perhaps grants.
 const ACTION_CHARS_MAX: usize = 2_000;
 
 /// Why a client or a node was refused.
@@ -25,7 +26,7 @@ pub enum Refusal {
     PlainText,
     /// A client's TLS handshake has failed.
     Tls,
-    /// At the peer port.
+    /// A caller at the peer port is not trusted.
     Peer,
 }
 
@@ -59,7 +60,7 @@ pub struct Audit {
 }
 
 /// An action that has begun. Its line is written when this is dropped, even if the client has hung up.
-pub struct Begun<'a> {
+pub struct AuditedAction<'a> {
     who: &'a Identity,
     address: SocketAddr,
     pub action: String,
@@ -92,7 +93,7 @@ impl Audit {
     }
 }
 
-impl<'a> Begun<'a> {
+impl<'a> AuditedAction<'a> {
     pub fn new(who: &'a Identity, address: SocketAddr, action: String) -> Self {
         let status = None;
         Self {
@@ -104,14 +105,14 @@ impl<'a> Begun<'a> {
     }
 }
 
-impl Drop for Begun<'_> {
+impl Drop for AuditedAction<'_> {
     fn drop(&mut self) {
         let outcome = self.status.map_or("unknown".into(), |status| status.to_string());
         write(self.who, self.address, &self.action, &outcome);
     }
 }
 
-/// Writes one line.
+/// Writes one line of the audit log.
 pub fn write(who: &Identity, address: SocketAddr, action: &str, outcome: &str) {
     let (user, key, uid) = match who.credential {
         Credential::None => (None, None, None),

@@ -1,0 +1,162 @@
+//! A node's part in backups and restores: it begins those that are due, and does what `Job::duty` tells it.
+
+mod requests;
+mod tasks;
+mod worker_thread;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use torc_backup::{Worker, restore, save};
+use torc_core::cluster::backups::{Duty, Job, JobChange, JobKind, Schedule};
+use torc_core::cluster::{Cluster, Command};
+use torc_frontends::http::api::NewBackup;
+use torc_host::archive;
+
+use crate::shell::admin::decisions::PROPOSE_EVERY;
+use crate::shell::state::Shell;
+pub use requests::answer;
+
+/// How long other nodes may go on uploading after a job has ended: they need a moment to learn of the end.
+const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
+
+/// Begins scheduled backups and takes part in every job, until the node stops.
+pub async fn drive(shell: Rc<Shell>) {
+    let (mut rings, mut schedule) = (shell.shared.rings(), Schedule::default());
+    while !shell.shared.is_draining() {
+        let (cluster, now) = (cluster(&shell), shell.shared.clock.time());
+        let is_due = cluster
+            .backups()
+            .is_due(shell.shared.config.backup.every_ms(), now_ms(&shell));
+        let is_turn = schedule.is_turn(now, is_due, &cluster, shell.shared.id, is_leading(&shell));
+        if !is_due {
+            shell.health.borrow_mut().why_no_backup = None;
+        }
+        if let Some(job) = &cluster.backups().job {
+            follow(&shell, job).await;
+            discard_tables_if_failed(&shell, job).await;
+            tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
+            continue;
+        }
+        // Wait for readiness: the node's other Raft groups may still be electing their leaders.
+        let is_ready = || shell.engine.borrow().node().readiness().is_ok();
+        if is_turn
+            && is_ready()
+            && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await
+        {
+            schedule.on_failure(now);
+            let before = shell.health.borrow_mut().why_no_backup.replace(problem.message.clone());
+            if before.as_ref() != Some(&problem.message) {
+                tracing::warn!(why = problem.message, "the backup that is due can't begin");
+            }
+        }
+        drop(timeout(Duration::from_secs(1), rings.changed()).await);
+    }
+}
+
+/// Takes part in a job until it ends.
+async fn follow(shell: &Shell, begun: &Job) {
+    let settings = requests::fingerprint(shell).await.unwrap_or_else(|problem| {
+        tracing::warn!(why = problem.message, "this node takes no part in the job");
+        !begun.settings
+    });
+    let (mut rings, mut seen, mut seen_at) = (shell.shared.rings(), Vec::new(), Instant::now());
+    while !shell.shared.is_draining() {
+        rings.mark_unchanged();
+        let cluster = cluster(shell);
+        let Some(job) = running(&cluster, begun.number) else {
+            return;
+        };
+        let state = Vec::from_iter(job.tasks.iter().map(|task| (task.worker, task.result.is_some())));
+        if state != seen {
+            (seen, seen_at) = (state, Instant::now());
+        }
+        let (dead, idle_ms) = (
+            shell.engine.borrow().node().survey().dead,
+            seen_at.elapsed().as_millis() as u64,
+        );
+        let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
+        match job.duty(shell.shared.id, settings, is_away, idle_ms, now_ms(shell)) {
+            Duty::Wait => {}
+            Duty::Propose(change) => propose(shell, job.number, change),
+            Duty::Work(task) => {
+                tasks::run(shell, &cluster, job.number, task).await;
+                continue;
+            }
+        }
+        drop(timeout(PROPOSE_EVERY, rings.changed()).await);
+    }
+}
+
+/// Cleans up after a failed restore. Its hidden buckets are dropped when the job ends, but its DynamoDB tables lie in
+/// the tables' bucket, so one node must delete them.
+async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
+    let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
+    let has_failed =
+        |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
+    if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {
+        let (number, time_max) = (job.number, archive::REQUEST_TIME_MAX);
+        let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
+        if let Err(error) = worker_thread::run(shell, time_max, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
+        }
+    }
+}
+
+/// Deletes the files of a backup that failed or was cancelled, if this node is the one chosen for that. The next backup
+/// deletes any files that it misses.
+async fn discard_files(shell: Rc<Shell>, number: u64) {
+    let cluster = cluster(&shell);
+    let Some((job, Some(_))) = cluster.backups().last(JobKind::Backup) else {
+        return;
+    };
+    if job.number == number && job.stage() > 0 && is_cleaner(&shell, job) {
+        sleep(UPLOADS_END_WITHIN).await;
+        let (folder, id) = (save::folder_of(&cluster), job.backup.clone());
+        let discard = async move |worker: &Worker| {
+            worker.archive.discard_unfinished(&folder, &id).await;
+            Ok(())
+        };
+        if let Err(error) = worker_thread::run(&shell, archive::REQUEST_TIME_MAX, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the files of the failed backup take space until the next backup");
+        }
+    }
+}
+
+fn cluster(shell: &Shell) -> Arc<Cluster> {
+    Arc::clone(shell.shared.ring().cluster())
+}
+
+fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
+    cluster.backups().job.as_ref().filter(|job| job.number == number)
+}
+
+fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
+    let (engine, own) = (shell.engine.borrow(), shell.shared.id);
+    ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)
+}
+
+fn is_leading(shell: &Shell) -> bool {
+    shell.engine.borrow().node().group().is_leading()
+}
+
+fn now_ms(shell: &Shell) -> u64 {
+    shell.shared.agreed_wall(shell.shared.clock.now()).0
+}
+
+/// Proposes a change of the job once. The proposal may get lost.
+fn propose(shell: &Shell, number: u64, change: JobChange) {
+    if !shell.shared.is_draining() {
+        shell.engine.borrow_mut().propose(Command::Job { number, change });
+    }
+}
+
+/// Proposes a change of the job repeatedly, until the future is dropped.
+async fn insist(shell: &Shell, number: u64, change: JobChange) -> std::convert::Infallible {
+    loop {
+        propose(shell, number, change.clone());
+        sleep(PROPOSE_EVERY).await;
+    }
+}

@@ -1,0 +1,266 @@
+//! A peer connection's send queue, ordered by urgency, and the connection's shutdown state.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use tokio::sync::Notify;
+use torc_core::base::time::Time;
+use torc_core::protocol::message::{Envelope, Urgency};
+
+/// The most bytes in one write, unless a single frame is longer. A more urgent message waits for no more than this.
+const SEGMENT_BYTES: usize = 128 << 10;
+
+/// Whole frames of one urgency, in order.
+#[derive(Debug, Default)]
+struct Lane {
+    segments: VecDeque<BytesMut>,
+    bytes: usize,
+}
+
+/// How far a connection has come in ending.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum End {
+    #[default]
+    Open,
+    /// It ends once all that waits is written.
+    Finishing,
+    /// It ends at once, whatever is being written.
+    GivenUp,
+}
+
+/// A burst's messages accumulate here and go out in one write, the urgent ones first.
+#[derive(Debug, Default)]
+pub struct Outgoing {
+    lanes: RefCell<[Lane; Urgency::COUNT]>,
+    /// The length of the frame that [`Self::push_large`] has queued, while it waits.
+    large_bytes: Cell<usize>,
+    /// A buffer that was written, for the next segment.
+    spare: RefCell<Option<BytesMut>>,
+    written: Notify,
+    end: Cell<End>,
+    given_up: Notify,
+    /// Frames that a test delays.
+    delayed: Cell<usize>,
+    /// Reads of the peer that are answered once earlier answers have left.
+    postponed: RefCell<VecDeque<(Time, Box<Envelope>)>>,
+}
+
+impl Outgoing {
+    /// Waits until there is something to write, and takes it; `None` once everything is written and nothing more is to
+    /// come.
+    pub async fn next(&self) -> Option<BytesMut> {
+        loop {
+            let next = self.take();
+            let is_over = match self.end.get() {
+                End::Open => false,
+                End::Finishing => self.delayed.get() == 0,
+                End::GivenUp => true,
+            };
+            if next.is_some() || is_over {
+                return next;
+            }
+            self.written.notified().await;
+        }
+    }
+
+    /// Gives back a buffer that was written, so that it is used again.
+    pub fn recycle(&self, mut buffer: BytesMut) {
+        const KEPT_BYTES_MAX: usize = 256 << 10;
+        if buffer.capacity() <= KEPT_BYTES_MAX {
+            buffer.clear();
+            *self.spare.borrow_mut() = Some(buffer);
+        }
+    }
+
+    /// What is to be written next: the most urgent, and of the others what fits into the same write. Nothing
+    /// overtakes a more urgent frame: the receiver takes a message as proof that it has all earlier heartbeats.
+    fn take(&self) -> Option<BytesMut> {
+        let mut next: Option<BytesMut> = None;
+        for lane in self.lanes.borrow_mut().iter_mut() {
+            while let Some(segment) = lane.segments.front() {
+                match &mut next {
+                    Some(first) if first.len() + segment.len() > SEGMENT_BYTES => return next,
+                    Some(next) => {
+                        next.extend_from_slice(segment);
+                        lane.bytes -= segment.len();
+                        lane.segments.pop_front();
+                    }
+                    None => {
+                        if segment.len() == self.large_bytes.get() {
+                            self.large_bytes.set(0);
+                        }
+                        lane.bytes -= segment.len();
+                        next = lane.segments.pop_front();
+                    }
+                }
+            }
+        }
+        next
+    }
+
+    /// Reads of the peer that wait for earlier answers to leave, and since when.
+    pub fn postponed(&self) -> RefMut<'_, VecDeque<(Time, Box<Envelope>)>> {
+        self.postponed.borrow_mut()
+    }
+
+    /// The number of queued bytes.
+    pub fn len(&self) -> usize {
+        self.lanes.borrow().iter().map(|lane| lane.bytes).sum()
+    }
+
+    /// Ends the connection once all that waits is written.
+    pub fn finish(&self) {
+        if self.end.get() == End::Open {
+            self.end.set(End::Finishing);
+            self.written.notify_one();
+        }
+    }
+
+    /// Ends the connection at once, without waiting for a write under way, which never ends if the peer reads nothing.
+    pub fn give_up(&self) {
+        self.end.set(End::GivenUp);
+        self.given_up.notify_one();
+    }
+
+    /// True if the connection was given up. Its task may not have noticed yet.
+    pub fn is_given_up(&self) -> bool {
+        self.end.get() == End::GivenUp
+    }
+
+    /// Waits until it is given up.
+    pub async fn until_given_up(&self) {
+        while !self.is_given_up() {
+            self.given_up.notified().await;
+        }
+    }
+
+    /// Queues a frame after a delay, to simulate latency.
+    pub fn push_after(self: &Rc<Self>, delay: Duration, frame: BytesMut, urgency: Urgency) {
+        let outgoing = Rc::clone(self);
+        outgoing.delayed.update(|delayed| delayed + 1);
+        tokio::task::spawn_local(async move {
+            tokio::time::sleep(delay).await;
+            outgoing.delayed.update(|delayed| delayed - 1);
+            outgoing.push(&frame, urgency);
+            outgoing.write_out();
+        });
+    }
+
+    /// Queues a frame for [`Self::write_out`], and returns the bytes now queued.
+    pub fn push(&self, frame: &[u8], urgency: Urgency) -> usize {
+        let mut lanes = self.lanes.borrow_mut();
+        let lane = &mut lanes[urgency as usize];
+        match lane.segments.back_mut() {
+            Some(last) if last.len() < SEGMENT_BYTES => last.extend_from_slice(frame),
+            Some(_) | None => {
+                let mut segment = self.spare.borrow_mut().take().unwrap_or_default();
+                segment.extend_from_slice(frame);
+                lane.segments.push_back(segment);
+            }
+        }
+        lane.bytes += frame.len();
+        drop(lanes);
+        self.len()
+    }
+
+    /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a
+    /// time.
+    pub fn push_large(&self, frame: &[u8], urgency: Urgency) {
+        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
+        lane.segments.push_back(BytesMut::from(frame));
+        lane.bytes += frame.len();
+        self.large_bytes.set(frame.len());
+    }
+
+    /// The length of the queued large frame; 0 if there is none.
+    pub fn large_bytes(&self) -> usize {
+        self.large_bytes.get()
+    }
+
+    /// Wakes the writer.
+    pub fn write_out(&self) {
+        self.written.notify_one();
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// What is ready of a future without waiting.
+    fn now<T>(future: impl Future<Output = T>) -> Option<T> {
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        match std::pin::pin!(future).poll(&mut context) {
+            std::task::Poll::Ready(value) => Some(value),
+            std::task::Poll::Pending => None,
+        }
+    }
+
+    /// Everything that waits.
+    pub fn drain(outgoing: &Outgoing) -> Vec<u8> {
+        let mut written = Vec::new();
+        while outgoing.len() > 0 {
+            written.extend(now(outgoing.next()).flatten().expect("something waits"));
+        }
+        written
+    }
+
+    #[test]
+    fn what_nodes_say_of_themselves_leaves_before_client_work_and_that_before_repair() {
+        let outgoing = Outgoing::default();
+        outgoing.push(b"repair", Urgency::Background);
+        outgoing.push(b"client ", Urgency::Client);
+        outgoing.push(b"more ", Urgency::Client);
+        outgoing.push(b"gossip ", Urgency::Control);
+        assert_eq!(outgoing.len(), 25);
+        assert_eq!(drain(&outgoing), b"gossip client more repair");
+    }
+
+    #[test]
+    fn a_frame_is_never_torn_by_a_more_urgent_one() {
+        let outgoing = Outgoing::default();
+        let large = vec![1_u8; 3 * SEGMENT_BYTES];
+        outgoing.push(&large, Urgency::Client);
+        outgoing.push(&[2; 10], Urgency::Client);
+        outgoing.push(&[3; 5], Urgency::Control);
+        let written = drain(&outgoing);
+        assert_eq!(&written[..5], &[3; 5]);
+        assert_eq!(&written[5..5 + large.len()], &large[..]);
+        assert_eq!(&written[5 + large.len()..], &[2; 10]);
+    }
+
+    #[test]
+    fn nothing_overtakes_a_more_urgent_frame_that_is_too_long_for_the_same_write() {
+        let outgoing = Outgoing::default();
+        outgoing.push(&[1], Urgency::Control);
+        outgoing.push_large(&vec![2; 3 * SEGMENT_BYTES], Urgency::Control);
+        outgoing.push(&[3], Urgency::Client);
+        assert!(drain(&outgoing).is_sorted());
+    }
+
+    /// A node that stops must not drop queued acknowledgements.
+    #[test]
+    fn what_waits_is_written_before_a_connection_is_finished() {
+        let outgoing = Outgoing::default();
+        outgoing.push(b"acknowledged", Urgency::Control);
+        outgoing.finish();
+        assert_eq!(now(outgoing.next()).flatten().as_deref(), Some(&b"acknowledged"[..]));
+        assert_eq!(now(outgoing.next()), Some(None));
+        assert_eq!(now(outgoing.until_given_up()), None, "nothing is broken off");
+    }
+
+    /// A write never ends if the peer reads nothing, so giving up must not wait for it.
+    #[test]
+    fn a_connection_that_is_given_up_waits_for_no_write() {
+        let outgoing = Outgoing::default();
+        outgoing.push(b"stuck", Urgency::Client);
+        let being_written = now(outgoing.next()).flatten();
+        assert!(being_written.is_some());
+        assert_eq!(now(outgoing.until_given_up()), None);
+        outgoing.give_up();
+        assert_eq!(now(outgoing.until_given_up()), Some(()));
+    }
+}

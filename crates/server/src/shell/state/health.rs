@@ -1,0 +1,46 @@
+//! The results of the background health checks, kept until somebody asks for the findings.
+
+use std::sync::Arc;
+use std::time::{Instant, SystemTime};
+
+use tokio::sync::watch;
+use torc_frontends::http::api::Finding;
+
+use crate::shell::measures::trends;
+
+/// What findings need beyond the node's present state.
+#[derive(Debug, Default)]
+pub struct Health {
+    pub counters: trends::Trends,
+    pub target: BackupTargetHealth,
+    /// Why this node could not begin the backup that is due.
+    pub why_no_backup: Option<String>,
+    /// Why ports that the settings ask for are not open.
+    pub closed_ports: Vec<String>,
+    pub checkup: Option<RunningCheckup>,
+}
+
+/// What the last checks of the backup target have found.
+#[derive(Clone, Debug, Default)]
+pub struct BackupTargetHealth {
+    pub why_unusable: Option<String>,
+    /// Why the last request to the target has failed.
+    pub why_unreadable: Option<String>,
+    pub why_undeleted: Option<String>,
+    /// The ID of the last good backup, and why this node could not restore it.
+    pub lost: Option<(Arc<str>, String)>,
+    /// The path of that backup's manifest, and the modification time of the key file with which this node has opened
+    /// it.
+    pub opened: Option<(String, Option<SystemTime>)>,
+}
+
+/// The result of a running `GET /v1/checkup`: `None` until the checks end. Only one run goes on at a time.
+pub type RunningCheckup = watch::Receiver<Option<CheckupResult>>;
+
+#[derive(Clone, Debug)]
+pub struct CheckupResult {
+    pub at: Instant,
+    pub findings: Vec<Finding>,
+    /// Identifies the key in `backup.key_file`, for comparison between nodes; `None` if that can't be read.
+    pub key_id: Option<String>,
+}
