@@ -138,6 +138,24 @@ fn without_eviction_a_full_bucket_takes_only_deletions() {
 }
 
 #[test]
+fn a_full_bucket_refuses_the_forms_of_a_command_that_add_data_and_runs_the_others() {
+    let mut memory = cache(2_000, Eviction::Never);
+    tell(&mut memory, "GEOADD g 13 38 a; XGROUP CREATE s old $ MKSTREAM -> 1 OK");
+    ask(&mut memory, &format!("SET filler {}", "v".repeat(2_000)));
+    for command in [
+        "GEORADIUS g 13 38 1 km STORE copy",
+        "GEORADIUSBYMEMBER g a 1 km STOREDIST copy",
+        "XGROUP CREATE other new $ MKSTREAM",
+        "XGROUP CREATECONSUMER s old reader",
+    ] {
+        let reply = ask(&mut memory, command);
+        assert!(reply.starts_with("OOM "), "{command}: {reply}");
+    }
+    assert!(!ask(&mut memory, "GEORADIUS g 13 38 1 km").starts_with("OOM "));
+    tell(&mut memory, "XGROUP DESTROY s old; EXISTS copy other -> 1 0");
+}
+
+#[test]
 fn a_lowered_size_is_reached_without_writes_and_a_large_key_takes_no_others_along() {
     let mut memory = cache(1 << 30, Eviction::AllKeysLru);
     (0..3_000).for_each(|_| drop(ask(&mut memory, &format!("RPUSH large {VALUE}"))));

@@ -127,9 +127,7 @@ async fn find(set: &mut Collection<'_>, centre: Coordinates, within: SearchArea,
 }
 
 async fn store(tx: &Tx, key: &Bytes, found: Vec<Match>, stores_distance: bool) -> Result<Reply> {
-    if tx.moment().is_full {
-        return Err(Error::FULL);
-    }
+    tx.check_room()?;
     let mut target = Collection::replacing(tx, key, SortedSet);
     for Match {
         member,

@@ -51,8 +51,8 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         may_create,
         entries_read,
     } = options(name, rest.get(1..).unwrap_or_default())?;
-    if tx.moment().is_full && name.starts_with("create") {
-        return Err(Error::FULL);
+    if name.starts_with("create") {
+        tx.check_room()?;
     }
     let mut stream = Collection::open(tx, key, Stream).await?;
     if !stream.exists() && !may_create {
