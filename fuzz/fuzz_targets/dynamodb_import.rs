@@ -2,7 +2,7 @@
 #![no_main]
 
 #[allow(dead_code)]
-#[path = "../../crates/server/src/cli/tables/line.rs"]
+#[path = "../../crates/cli/src/export_import/tables/line.rs"]
 mod line;
 
 use libfuzzer_sys::fuzz_target;

@@ -16,7 +16,7 @@ use torc_core::model::command::{Batch, Command, Options};
 use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Connection, Errand, Host, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, HostRequest, Host, ServerFacts, Ticket};
 use torc_redis::{RedisReplies, Replies, Reply};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));
@@ -36,7 +36,7 @@ impl Host for Node {
         self.waiting.push_back((ticket, command));
     }
 
-    fn send(&mut self, ticket: Ticket, _: Errand) {
+    fn send(&mut self, ticket: Ticket, _: HostRequest) {
         assert_eq!(self.identity.rights, Rights::Open);
         self.waiting
             .push_back((ticket, Command::Batch(Batch { commands: Vec::new() })));

@@ -3,10 +3,10 @@
 #![no_main]
 
 #[allow(dead_code, clippy::large_enum_variant)]
-#[path = "../../crates/server/src/cli/load/rows/mod.rs"]
+#[path = "../../crates/cli/src/load/rows/mod.rs"]
 mod rows;
 #[allow(dead_code)]
-#[path = "../../crates/server/src/cli/text.rs"]
+#[path = "../../crates/cli/src/input/text.rs"]
 mod text;
 
 use libfuzzer_sys::fuzz_target;

@@ -1,6 +1,6 @@
 //! The interface of every compiled request, by which the leader authorizes, routes and runs it.
 
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::protocol::caller::{Caller, Need};
 use crate::protocol::error::Result;
@@ -25,7 +25,7 @@ pub(crate) trait Command {
 
     /// In a split bucket, adds the items that the command names to the plan by which its job is routed. It may stop at
     /// an invalid item.
-    async fn plan(&self, _pool: &Bucket, _plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, _pool: &Bucket, _plan: &mut AccessPlan) -> Option<()> {
         None
     }
 
@@ -80,7 +80,7 @@ macro_rules! commands {
             async fn plan(
                 &self,
                 bucket: &$crate::storage::bucket::Bucket,
-                plan: &mut torc_txn::groups::Plan,
+                plan: &mut torc_txn::groups::AccessPlan,
             ) -> Option<()> {
                 match self { $(Self::$variant(command) => command.plan(bucket, plan).await,)* }
             }

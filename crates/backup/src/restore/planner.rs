@@ -3,7 +3,7 @@
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{Progress, Task};
+use torc_core::cluster::backups::{TaskProgress, Task};
 use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
 
 use crate::archive::access::Archive;
@@ -91,9 +91,9 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
     planned.notes.extend(lost.into_iter().map(note));
     let task = |step| Task {
         stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
-        progress: Progress {
+        progress: TaskProgress {
             records_expected: Some(records_of(step, &contents)),
-            ..Progress::default()
+            ..TaskProgress::default()
         },
         ..Task::default()
     };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 use torc_core::base::id::BucketId;
-use torc_core::cluster::backups::Progress;
+use torc_core::cluster::backups::TaskProgress;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_txn::feed::Refusal;
@@ -33,7 +33,7 @@ pub struct Worker {
     pub archive: Archive,
     /// The machine's clock, unless the node replaces it with its own.
     pub clock: Clock,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<TaskProgress>>,
     /// The channel is unbounded because each task limits its own commands in flight.
     node: mpsc::UnboundedSender<Ask>,
     /// 0 for no limit.
@@ -47,7 +47,7 @@ impl Worker {
     pub fn new(
         archive: Archive,
         bytes_per_second: u64,
-        progress: Arc<Mutex<Progress>>,
+        progress: Arc<Mutex<TaskProgress>>,
         node: mpsc::UnboundedSender<Ask>,
     ) -> Self {
         Self {
@@ -60,7 +60,7 @@ impl Worker {
         }
     }
 
-    pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
+    pub(crate) fn progress(&self) -> MutexGuard<'_, TaskProgress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

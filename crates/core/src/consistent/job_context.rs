@@ -2,7 +2,7 @@
 //! as the time, a random seed, limits and enabled features.
 
 use torc_txn::slots::SlotRange;
-use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
+use torc_txn::{Asker, Database, JobLimits, Languages, JobContext, Split};
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -20,7 +20,7 @@ pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site
 }
 
 /// The context of a job that begins now in a group; `None` if the bucket is gone.
-pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment> {
+pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<JobContext> {
     let cluster = site.routing.ring().cluster();
     let (revision_min, limits) = (
         cluster.descriptor(raft_log.group)?.revision_min(),
@@ -42,14 +42,14 @@ pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<Moment>
 
 /// The part of a job's context that all groups of a bucket share.
 #[inline]
-pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<Moment> {
+pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<JobContext> {
     let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());
     let databases = if site.catalog.events() == 0 {
         0
     } else {
         site.catalog.databases_of(bucket)
     };
-    Some(Moment {
+    Some(JobContext {
         size: bucket.size,
         events: if databases == 0 { 0 } else { site.catalog.events() },
         databases,

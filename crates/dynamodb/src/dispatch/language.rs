@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::feed::Write;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 use torc_txn::{Job, Language, LanguageId, Name, Tx};
 
 use crate::command::Command;
@@ -27,8 +27,8 @@ impl Language for DynamoDb {
         Some(job)
     }
 
-    async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Plan {
-        let (bucket, mut plan) = (Bucket::new(tx), Plan::default());
+    async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> AccessPlan {
+        let (bucket, mut plan) = (Bucket::new(tx), AccessPlan::default());
         if let Some(Envelope { attempt, request }) = Envelope::of(job) {
             request.plan(&bucket, &mut plan).await;
             if let Some(attempt) = attempt {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{end_of, is_name};
 
@@ -178,7 +178,7 @@ impl Command for Delivery {
         Mode::Write
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         for Queued { table, item, entry, .. } in &self.0 {
             // Reading the schema while planning makes the transaction fetch it along with its locks.
             drop(bucket.find(table).await);

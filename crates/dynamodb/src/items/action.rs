@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::expression::{Condition, Update};
 use crate::items::capacity::{ConsumedCapacity, write_units};
@@ -148,7 +148,7 @@ impl Write {
         ))
     }
 
-    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         let table = bucket.table(&self.table.name).await.ok()?;
         plan.read(table.item_name(&*self.action.keys(bucket, &table).await.ok()?)?);
         Some(())

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::expression::{Expressions, Projection, RequestKind};
@@ -118,7 +118,7 @@ impl Command for BatchGet {
         Mode::of_read(self.parts.iter().any(TableReads::is_consistent))
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         self.check_length().ok()?;
         for part in &self.parts {
             let table = bucket.table(&part.table.name).await.ok()?;

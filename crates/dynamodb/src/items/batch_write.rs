@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::items::action::check_size;
@@ -210,7 +210,7 @@ impl Command for BatchWrite {
         hash_prefix.await.unwrap_or_default()
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         (self.check(bucket).await.ok()?.into_iter()).for_each(|write| plan.read(write.name));
         Some(())
     }

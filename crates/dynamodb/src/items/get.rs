@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::expression::{Expressions, Projection, RequestKind};
@@ -48,7 +48,7 @@ impl Read {
         Ok(Self { table, key, projection })
     }
 
-    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    pub(crate) async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         plan.read(bucket.table(&self.table.name).await.ok()?.item_name(&self.key)?);
         Some(())
     }
@@ -86,7 +86,7 @@ impl Command for Get {
         Mode::of_read(self.is_consistent)
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         self.read.plan(bucket, plan).await
     }
 

@@ -1,7 +1,7 @@
 //! PutItem, UpdateItem and DeleteItem.
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::expression::{Expressions, RequestKind};
@@ -133,7 +133,7 @@ impl Command for SingleWrite {
         self.write.hash_prefix(bucket).await.unwrap_or_default()
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         self.write.plan(bucket, plan).await
     }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::idempotency::token::ClientRequestToken;
@@ -223,7 +223,7 @@ impl Command for TransactGet {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         for read in &self.reads {
             read.plan(bucket, plan).await;
         }
@@ -251,7 +251,7 @@ impl Command for TransactWrite {
         }
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         for write in &self.writes {
             write.plan(bucket, plan).await;
         }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::items::capacity::{ConsumedCapacity, ReturnCapacity, read_units};
@@ -70,7 +70,7 @@ impl Command for Batch {
         item::hash_prefix(bucket, self.statements.iter().flatten().next()).await
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         for statement in self.statements.iter().flatten() {
             item::plan(bucket, statement, plan).await;
         }

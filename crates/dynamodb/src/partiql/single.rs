@@ -1,7 +1,7 @@
 //! ExecuteStatement.
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::items::capacity::{ConsumedCapacity, ReturnCapacity};
@@ -56,7 +56,7 @@ impl Command for Single {
         item::hash_prefix(bucket, Some(&self.statement)).await
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         item::plan(bucket, &self.statement, plan).await
     }
 

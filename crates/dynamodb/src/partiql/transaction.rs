@@ -1,7 +1,7 @@
 //! ExecuteTransaction: statements on single items, run as TransactGetItems or TransactWriteItems.
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::idempotency::token::ClientRequestToken;
@@ -71,7 +71,7 @@ impl Command for Transaction {
         item::hash_prefix(bucket, self.statements.first()).await
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         for statement in &self.statements {
             item::plan(bucket, statement, plan).await;
         }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
 use crate::expression::messages::no_key_condition;
@@ -51,7 +51,7 @@ impl Command for Query {
         self.page.mode()
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         let table = bucket.table(&self.page.table.name).await.ok()?;
         plan.touch(self.span(self.page.any_source(&table)?).ok()?.slot());
         Some(())

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::{Position, Topic};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 use torc_txn::slots::SLOTS;
 
 use crate::command::{Command, Mode};
@@ -119,7 +119,7 @@ impl OpenedShard {
     }
 }
 
-async fn plan_shard(bucket: &Bucket, id: &StreamId, shard_id: &str, plan: &mut Plan) -> Option<()> {
+async fn plan_shard(bucket: &Bucket, id: &StreamId, shard_id: &str, plan: &mut AccessPlan) -> Option<()> {
     let stream = serde_json::from_slice(&bucket.tx.get(&id.name()).await?).ok()?;
     plan.touch(Shard::first_of(shard_id, &stream)?);
     Some(())
@@ -134,7 +134,7 @@ impl Command for GetShardIterator {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         plan_shard(bucket, &self.stream, &self.shard, plan).await
     }
 
@@ -161,7 +161,7 @@ impl Command for GetRecords {
         Mode::ConsistentRead
     }
 
-    async fn plan(&self, bucket: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, bucket: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         plan_shard(bucket, &self.iterator.stream, &self.iterator.shard, plan).await
     }
 

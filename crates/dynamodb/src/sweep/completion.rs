@@ -6,7 +6,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 use torc_txn::slots::{SLOTS, SlotRange};
 
 use crate::command::{Command, Mode};
@@ -55,7 +55,7 @@ impl Command for CompletionReport {
         Mode::Write
     }
 
-    async fn plan(&self, _: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, _: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         plan.read(self.task.name_in(names::COMPLETIONS));
         Some(())
     }

@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use torc_txn::{Moment, Name};
+use torc_txn::{JobContext, Name};
 
 use crate::limits::PAGE_WORK_MAX;
 use crate::mutants::{Mutant, active};
@@ -178,7 +178,7 @@ impl BackgroundTask {
 impl TaskSchedule {
     /// The next task that is due, in round-robin order. All but deletions add data, so they wait while the disk is
     /// full.
-    pub(super) fn next(&self, moment: &Moment) -> Option<(BackgroundTask, Delay)> {
+    pub(super) fn next(&self, moment: &JobContext) -> Option<(BackgroundTask, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut in_turn = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
         let found = in_turn

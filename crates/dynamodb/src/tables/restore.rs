@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::writes_in;
-use torc_txn::groups::Plan;
+use torc_txn::groups::AccessPlan;
 use torc_txn::{Name, Walk};
 
 use crate::command::{Command, Mode};
@@ -115,7 +115,7 @@ impl Command for Restore {
         Mode::Write
     }
 
-    async fn plan(&self, _: &Bucket, plan: &mut Plan) -> Option<()> {
+    async fn plan(&self, _: &Bucket, plan: &mut AccessPlan) -> Option<()> {
         plan.read(name_of(None));
         if let RestoreStep::Load { writes, .. } = &self.step {
             let writes = writes_in(&Bytes::copy_from_slice(writes))?;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_txn::limits::PAGE_RECORDS_MAX;
-use torc_txn::{Moment, Name};
+use torc_txn::{JobContext, Name};
 
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot};
@@ -73,7 +73,7 @@ impl ExpirySchedule {
 
     /// For how long the oldest due record has waited. An item may be written with a date that is long past, so the lag
     /// is capped at the time for which the sweep has been behind.
-    pub(crate) fn lag_ms(&mut self, moment: &Moment) -> Option<u64> {
+    pub(crate) fn lag_ms(&mut self, moment: &JobContext) -> Option<u64> {
         let seconds = self
             .queue
             .first()

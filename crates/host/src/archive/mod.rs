@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use rustls::ClientConfig;
-use torc_backup::{Archive, Credentials, Error, Found, Keys, Manifest, Result, Target};
+use torc_backup::{Archive, Credentials, Error, ListedBackup, Keys, Manifest, Result, Target};
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::POOL_ID;
@@ -144,7 +144,7 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
     let listing = archive.list().await?;
     let mut all = listing.backups();
     all.sort_by_key(|found| Some(&*found.cluster) != own);
-    let view = async |(at, found): (usize, Found)| {
+    let view = async |(at, found): (usize, ListedBackup)| {
         let manifest = match at < MANIFESTS_MAX {
             true => archive.manifest(&found.path, true).await,
             false => Err(Error::Refused(format!(

@@ -417,7 +417,7 @@ impl Host for Client {
         self.submitted.push_back((ticket, command));
     }
 
-    fn send(&mut self, _: Ticket, errand: torc_frontends::resp::Errand) {
+    fn send(&mut self, _: Ticket, errand: torc_frontends::resp::HostRequest) {
         panic!("no command of this client has an errand: {errand:?}");
     }
 

@@ -2,7 +2,7 @@
 
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Cluster, Command, Conditions, Member, Plan};
+use torc_core::cluster::{Cluster, Command, Conditions, Member, RingPlan};
 use torc_core::model::bucket::{Bucket, Conflict};
 
 /// What is to change.
@@ -97,7 +97,7 @@ impl PlannedCluster {
     /// If there is none.
     #[must_use]
     pub fn moves(&self) -> usize {
-        let plan = Plan::new(&self.cluster, &Conditions::default()).expect("there is room");
+        let plan = RingPlan::new(&self.cluster, &Conditions::default()).expect("there is room");
         plan.moves.iter().filter(|next| next.target.is_some()).count()
     }
 }

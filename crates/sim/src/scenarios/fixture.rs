@@ -9,7 +9,7 @@ use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId, PartitionId, RequestId};
 use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::cluster::ring::placement_hash;
-use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, Plan, Stage};
+use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, RingPlan, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
@@ -222,7 +222,7 @@ impl Fixture {
 
     /// Decides the plan that a planner would make.
     pub(crate) fn replan(&mut self) {
-        let goals = Plan::new(self.cluster(), &Conditions::default())
+        let goals = RingPlan::new(self.cluster(), &Conditions::default())
             .expect("there is room")
             .goals;
         self.decide(|expected| cluster::Command::Plan { expected, goals });

@@ -1,7 +1,7 @@
 //! A quiescent group keeps its time and answers stale reads as one that is awake does.
 
 use torc_core::base::limits::STALE_MS_MAX;
-use torc_core::raft::PATIENCE_MS;
+use torc_core::raft::ELECTION_TIMEOUT_MS;
 use torc_redis::Reply;
 
 use crate::rng::Rng;
@@ -74,7 +74,7 @@ pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 5);
     cut_off(&mut fixture, &[leader, followers[0]]);
     fixture.send_line(followers[1], "INCR n");
-    fixture.pass_ms(PATIENCE_MS + STALE_MS_MAX + 10);
+    fixture.pass_ms(ELECTION_TIMEOUT_MS + STALE_MS_MAX + 10);
     assert_eq!(
         fixture.reply_within(10, followers[0], "GET n"),
         None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_MAX;
-use torc_core::cluster::{self, Chore, Conditions, Member};
+use torc_core::cluster::{self, PlannerTask, Conditions, Member};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
@@ -57,7 +57,7 @@ pub(crate) fn the_nodes_name_other_machines(seed: u64) {
     while !fixture.cluster().is_settled() {
         plans += 1;
         assert!(plans < 10, "the cluster does not settle");
-        if let Some(command) = Chore::Plan(Arc::new(fixture.cluster().clone()), Conditions::default()).work() {
+        if let Some(command) = PlannerTask::Plan(Arc::new(fixture.cluster().clone()), Conditions::default()).work() {
             fixture.propose(|_| command);
         }
         fixture.come_to_rest();

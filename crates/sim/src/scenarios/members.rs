@@ -2,7 +2,7 @@
 
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
-use torc_core::cluster::{Arrival, Chore, Command, Member, Planner, Stage};
+use torc_core::cluster::{Arrival, PlannerTask, Command, Member, Planner, Stage};
 use torc_core::gossip::member::Usage;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
@@ -163,7 +163,7 @@ pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
             fixture.world.hosts[0].node.as_ref().expect("it runs"),
         );
         let (cluster, survey) = (leader.ring().cluster(), leader.survey());
-        let mut command = planner.look(now, cluster, &survey).and_then(Chore::work);
+        let mut command = planner.look(now, cluster, &survey).and_then(PlannerTask::work);
         match scaler.look(now, leader.group().is_leading(), cluster, &survey) {
             Some(Action::Propose(change_request)) => command = Some(change_request),
             Some(Action::Execute(order)) => {

@@ -6,7 +6,7 @@ use torc_core::cluster::Cluster;
 use torc_core::model::read::ReadWant;
 use torc_core::protocol::consistent::ConsistentMessage;
 use torc_core::protocol::message::Message;
-use torc_core::protocol::presence::PresenceMessage;
+use torc_core::protocol::client_registry::RegistryMessage;
 use torc_core::protocol::tombstone_gc::GcMessage;
 
 use crate::world::World;
@@ -33,7 +33,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
     match message {
         Message::Read(read) if matches!(read.want, ReadWant::Range { summary: Some(_), .. }) => Some(features::UPKEEP),
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })
-        | Message::Presence(PresenceMessage::AskRoom)
+        | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),
         _ => None,

@@ -3,7 +3,7 @@
 //! pace of transfers.
 
 use bytes::Bytes;
-use torc_txn::Progress;
+use torc_txn::CopyProgress;
 
 use crate::base::id::{GroupId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
@@ -29,7 +29,7 @@ pub(crate) struct ReplicaRemoval {
     page_began_at: Time,
     /// The pace allows the next page from then on.
     due: Time,
-    progress: Progress,
+    progress: CopyProgress,
 }
 
 impl ReplicaRemoval {
@@ -41,7 +41,7 @@ impl ReplicaRemoval {
             is_ending: false,
             page_began_at: site.now.time,
             due: site.now.time,
-            progress: Progress::default(),
+            progress: CopyProgress::default(),
         }
     }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use torc_txn::groups::GROUP_LANGUAGE;
-use torc_txn::{CallId, Database, Done, Ending, Error, Given, Job, Moment, Range, Step};
+use torc_txn::{CallId, Database, Done, Ending, Error, Given, Job, JobContext, Range, Step};
 
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
@@ -337,7 +337,7 @@ impl Service {
             Some(_) => Time::NEVER,
             None => self.owed_until.min(now.plus_ms(OWED_MS_MAX)),
         };
-        let context = Moment {
+        let context = JobContext {
             may_wait: queued.as_ref().is_some_and(|queued| now < queued.wait_ends),
             asker: queued.as_ref().map(QueuedCall::asker).unwrap_or_default(),
             majority_has_room: !self.disk_shortage.has_lasted(now),

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use torc_txn::Moment;
+use torc_txn::JobContext;
 use torc_txn::feed::FEED_LANGUAGE;
-use torc_txn::groups::{Errand, Map, Needs, Outgoing, Report, Routine};
+use torc_txn::groups::{RecoveryAction, Map, Needs, Outgoing, Report, CoordinatorTask};
 
 use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
@@ -34,7 +34,7 @@ const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader
 /// Work that a node does for a group that it leads. No two equal tasks run at the same time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum BackgroundTask {
-    Recovery(GroupId, Errand),
+    Recovery(GroupId, RecoveryAction),
     /// Splits the first group, the parent, and fills the second, the child.
     Split(GroupId, GroupId),
     Measure(GroupId),
@@ -54,7 +54,7 @@ struct Client {
 
 #[derive(Debug)]
 struct Running {
-    task: Routine,
+    task: CoordinatorTask,
     bucket: BucketId,
     /// `None` for a background task, and once the client has its answer.
     client: Option<Client>,
@@ -103,7 +103,7 @@ impl CoordinatorTasks {
 
     fn add(
         &mut self,
-        task: Routine,
+        task: CoordinatorTask,
         bucket: BucketId,
         client: Option<Client>,
         background: Option<BackgroundTask>,
@@ -208,11 +208,11 @@ impl Groups {
         let task = if request.job.language() == FEED_LANGUAGE {
             // The time that a client has waited for changes gives it no precedence for locks.
             let since_ms = since_ms.filter(|_| !request.may_block());
-            Routine::feed(map, context, request.job, since_ms, wait_ms)
+            CoordinatorTask::feed(map, context, request.job, since_ms, wait_ms)
         } else {
             site.stats.transactions += 1;
             let languages = self.settings.languages.only(language_of(bucket));
-            Routine::transaction(
+            CoordinatorTask::transaction(
                 map,
                 context,
                 languages,
@@ -230,7 +230,7 @@ impl Groups {
         background: BackgroundTask,
         bucket: BucketId,
         site: &mut Site,
-        make: impl FnOnce(Rc<Map>, Moment) -> Routine,
+        make: impl FnOnce(Rc<Map>, JobContext) -> CoordinatorTask,
     ) {
         if !self.tasks.is_doing(&background)
             && let Some((map, context)) = self.start_in(bucket, site)
@@ -239,7 +239,7 @@ impl Groups {
         }
     }
 
-    fn start_in(&self, bucket: BucketId, site: &mut Site) -> Option<(Rc<Map>, Moment)> {
+    fn start_in(&self, bucket: BucketId, site: &mut Site) -> Option<(Rc<Map>, JobContext)> {
         let limits = self.job_limits(site);
         Some((self.router.map(bucket)?.clone(), bucket_context(bucket, limits, site)?))
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_txn::groups::{Errand, Routine};
+use torc_txn::groups::{RecoveryAction, CoordinatorTask};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
@@ -143,7 +143,7 @@ impl Groups {
             .filter(|(parent, ..)| self.term_led_in(*parent).is_some() || is_founder(*parent));
         let own = Vec::from_iter(own.filter_map(|split| Some((cluster.bucket_of(split.0)?, *split))));
         for (bucket, (parent, child, first)) in own {
-            let split = |map, context| Routine::split(map, context, parent.0, child.0, first);
+            let split = |map, context| CoordinatorTask::split(map, context, parent.0, child.0, first);
             self.begin_background_task(BackgroundTask::Split(parent, child), bucket, site, split);
         }
         for (id, bucket, actions, bytes) in led {
@@ -156,7 +156,7 @@ impl Groups {
         }
     }
 
-    fn begin_recovery_actions(&mut self, id: GroupId, bucket: BucketId, actions: Vec<Errand>, site: &mut Site) {
+    fn begin_recovery_actions(&mut self, id: GroupId, bucket: BucketId, actions: Vec<RecoveryAction>, site: &mut Site) {
         for action in actions {
             let cluster = site.routing.ring().cluster();
             let action = without_lost_groups(action, cluster);
@@ -167,7 +167,7 @@ impl Groups {
             let background = BackgroundTask::Recovery(id, action.clone());
             let languages = self.settings.languages.only(language_of(bucket));
             self.begin_background_task(background, bucket, site, |map, context| {
-                Routine::errand(map, context, languages, (id.0, children), action)
+                CoordinatorTask::errand(map, context, languages, (id.0, children), action)
             });
         }
     }
@@ -240,7 +240,7 @@ impl Groups {
             };
             self.splits.measured.insert(id, measurement);
             self.begin_background_task(BackgroundTask::Measure(id), bucket, site, |map, context| {
-                Routine::measure(map, context, id.0)
+                CoordinatorTask::measure(map, context, id.0)
             });
         }
     }
@@ -258,12 +258,12 @@ fn is_at_all_replicas(index: u64, raft_log: &RaftLog, site: &Site) -> bool {
 
 /// Removes from a recovery action the groups that a rescue of the cluster group has lost, since they will never answer.
 /// A transaction whose primary participant is lost is aborted.
-fn without_lost_groups(action: Errand, cluster: &Cluster) -> Errand {
+fn without_lost_groups(action: RecoveryAction, cluster: &Cluster) -> RecoveryAction {
     match action {
-        Errand::Ask { txn, home } if cluster.has_lost(GroupId(home)) => Errand::Abort(txn),
-        Errand::Tell { txn, mut others } => {
+        RecoveryAction::Ask { txn, home } if cluster.has_lost(GroupId(home)) => RecoveryAction::Abort(txn),
+        RecoveryAction::Tell { txn, mut others } => {
             others.retain(|other| !cluster.has_lost(GroupId(*other)));
-            Errand::Tell { txn, others }
+            RecoveryAction::Tell { txn, others }
         }
         other => other,
     }

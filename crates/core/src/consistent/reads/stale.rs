@@ -5,7 +5,7 @@
 //! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
 //! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
 
-use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, Languages, Moment, Step};
+use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, Languages, JobContext, Step};
 
 use crate::base::id::Token;
 use crate::base::limits::{JOB_MS_MAX, STALE_MS_MAX};
@@ -179,7 +179,7 @@ impl StaleReader {
         };
         self.database.take_if(|(index, _)| *index != raft_log.stored());
         let open = || (raft_log.stored(), database_of(raft_log, languages, site));
-        let context = Moment {
+        let context = JobContext {
             keeps_expired: !active(Mutant::StaleReadExpires),
             ..context
         };

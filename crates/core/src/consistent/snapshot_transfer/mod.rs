@@ -11,7 +11,7 @@ mod digests;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_txn::Progress;
+use torc_txn::CopyProgress;
 
 use crate::base::features;
 use crate::base::id::{NodeId, Token};
@@ -95,7 +95,7 @@ pub(crate) struct SnapshotTransfer {
     /// When the last page was read, and [`RaftLog::applied_records`] then.
     last_read: Option<(Time, u64)>,
     page_began_at: Time,
-    progress: Progress,
+    progress: CopyProgress,
 }
 
 impl SnapshotTransfer {
@@ -108,7 +108,7 @@ impl SnapshotTransfer {
             pulls: BTreeMap::new(),
             last_read: None,
             page_began_at: Time(0),
-            progress: Progress::default(),
+            progress: CopyProgress::default(),
         }
     }
 

@@ -156,14 +156,14 @@ fn share_done(tasks: &[&Task]) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::cluster::backups::Progress;
+    use torc_core::cluster::backups::TaskProgress;
 
     use super::*;
 
     #[test]
     fn ranges_that_have_not_begun_count_like_those_that_have_ended() {
         let task = |records, records_expected, is_done: bool| Task {
-            progress: Progress {
+            progress: TaskProgress {
                 records,
                 records_expected,
                 bytes: 0,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, Survey};
+use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, LivenessView};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
@@ -223,7 +223,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
         )
         .expect("it is valid");
     for lost in [&replicas[..1], &replicas[..2]] {
-        let mut survey = Survey::default();
+        let mut survey = LivenessView::default();
         survey.away.extend(lost);
         survey.dead.extend(lost);
         let change_request = ChangeRequest {
@@ -248,11 +248,11 @@ fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot
             free_bytes: u64::MAX,
             ..Usage::default()
         };
-        let survey = Survey {
+        let survey = LivenessView {
             away: [NodeId(4)].into(),
             dead: [NodeId(4)].into(),
             usage: (1..=3).map(|id| (NodeId(id), usage(id))).collect(),
-            ..Survey::default()
+            ..LivenessView::default()
         };
         let change_request = ChangeRequest {
             remove: vec!["n4".into()],
@@ -276,11 +276,11 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
         free_bytes: u64::MAX,
         ..Usage::default()
     };
-    let survey = Survey {
+    let survey = LivenessView {
         away: [NodeId(4)].into(),
         dead: [NodeId(4)].into(),
         usage: (1..=3).map(|id| (NodeId(id), usage)).collect(),
-        ..Survey::default()
+        ..LivenessView::default()
     };
     let Ok(Order::Plan(change_request)) = order("POST", "/v1/cluster/plan", &json!({ "replace": { "n4": null } }))
     else {

@@ -2,7 +2,7 @@
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
-use torc_redis::{are_movable, key_places};
+use torc_redis::{are_movable, key_positions as key_places};
 
 use crate::resp::matcher::keep_matching;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, SECURED, WRITE};

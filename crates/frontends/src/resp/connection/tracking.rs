@@ -29,7 +29,7 @@ impl Connection {
         tracking.see(host.catalog());
         let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
-        let indexes = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
+        let indexes = is_noted.then(|| torc_redis::key_positions(spec.name, spec.keys, &Vec::from_iter(args.words())));
         let indexes = indexes.flatten().unwrap_or_default();
         tracking.note(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
         if is_read && !indexes.is_empty() {

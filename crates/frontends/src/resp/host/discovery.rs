@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torc_core::cluster::handshake::split_address;
-use torc_core::protocol::presence::{Endpoint, Topology};
+use torc_core::protocol::client_registry::{Endpoint, Topology};
 use torc_txn::slots::SlotRange;
 
 use crate::resp::pubsub::channels::Channels;

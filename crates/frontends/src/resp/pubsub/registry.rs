@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use torc_core::access::is_user_name;
 use torc_core::base::id::NodeId;
-use torc_core::protocol::presence::{Change, Update};
+use torc_core::protocol::client_registry::{Change, Update};
 use torc_redis::glob;
 
 use crate::resp::matcher::MATCH_STEPS_MAX;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use torc_core::base::id::NodeId;
-use torc_core::protocol::presence::{Endpoint, Topology};
+use torc_core::protocol::client_registry::{Endpoint, Topology};
 use torc_txn::slots::SlotRange;
 
 use super::node::Client;

@@ -9,9 +9,9 @@ mod trims;
 use std::rc::Rc;
 
 use torc_redis::{Job, Memory, Redis, RedisReplies};
-use torc_txn::groups::{Map, Needs, Report, Routine};
+use torc_txn::groups::{Map, Needs, Report, CoordinatorTask};
 use torc_txn::slots::{SLOTS, SlotRange};
-use torc_txn::{Ending, Moment, Split};
+use torc_txn::{Ending, JobContext, Split};
 
 use crate::lines::{pipeline, shown};
 
@@ -48,13 +48,13 @@ impl Bucket {
             let slots = SlotRange { first, end };
             Some(Split { salt: 1, slots })
         };
-        child.moment = Moment {
+        child.moment = JobContext {
             split: with_slots(0, 0),
             time_ms: 77,
             ..moment
         };
         self.groups.push(child);
-        let routine = Routine::split(self.map.clone(), moment, 0, 1, MIDDLE);
+        let routine = CoordinatorTask::split(self.map.clone(), moment, 0, 1, MIDDLE);
         let reports = self.drive(routine, |groups| between(&mut groups[0]));
         assert!(matches!(reports.last(), Some(Report::Split)), "{reports:?}");
         self.groups[0].moment.split = with_slots(0, MIDDLE);
@@ -62,7 +62,7 @@ impl Bucket {
         self.map = Rc::new(Map::new([(0, 0), (MIDDLE, 1)], false));
     }
 
-    fn change(&mut self, change: impl Fn(&mut Moment)) {
+    fn change(&mut self, change: impl Fn(&mut JobContext)) {
         self.groups.iter_mut().for_each(|group| change(&mut group.moment));
     }
 
@@ -74,7 +74,7 @@ impl Bucket {
     /// `between` gets the groups after each call.
     fn run(&mut self, job: Job, between: impl FnMut(&mut [Memory])) -> String {
         let (map, moment, languages) = (self.map.clone(), self.groups[0].moment, Redis::default().into());
-        let routine = Routine::transaction(map, moment, languages, (job, Needs::default()), None, (0, 1_000));
+        let routine = CoordinatorTask::transaction(map, moment, languages, (job, Needs::default()), None, (0, 1_000));
         match self.drive(routine, between).pop() {
             Some(Report::Answer(replies)) => shown(&replies.decode().expect("replies")),
             other => panic!("{other:?} is no answer"),
@@ -82,7 +82,7 @@ impl Bucket {
     }
 
     /// Runs a coordinator task to its end while no time passes, and returns its reports other than calls.
-    fn drive(&mut self, mut routine: Routine, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
+    fn drive(&mut self, mut routine: CoordinatorTask, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
         let (mut reports, mut now_ms) = (Vec::new(), 0);
         while !routine.is_over() {
             assert!(now_ms < 1_000, "it does not end");

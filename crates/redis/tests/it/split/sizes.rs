@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use torc_redis::Memory;
 use torc_redis::notifications::parse_events;
-use torc_txn::groups::{Report, Routine};
-use torc_txn::names::{Home, home_of};
+use torc_txn::groups::{Report, CoordinatorTask};
+use torc_txn::names::{Owner, owner_of as home_of};
 use torc_txn::{Eviction, Size};
 
 use super::{Bucket, MIDDLE};
@@ -32,7 +32,7 @@ fn fill(group: &mut Memory, prefix: &str, numbers: Range<usize>) {
 /// The bytes of the keys that the first group has in the lower slots, and the second in the upper ones.
 fn stored(bucket: &Bucket) -> [u64; 2] {
     [0, 1].map(|place| {
-        let is_own = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if usize::from(slot / MIDDLE) == place);
+        let is_own = |name: &[u8]| matches!(home_of(name), Owner::Slot(slot) if usize::from(slot / MIDDLE) == place);
         let records = bucket.groups[place].records.iter();
         let own = records.filter(|(name, _)| matches!(name[..], [0, 1, b'E' | b'H', ..]) && is_own(name));
         own.map(|(name, record)| (name.len() + record.len()) as u64).sum()
@@ -75,7 +75,7 @@ fn the_records_of_slots_that_have_left_neither_count_nor_are_evicted() {
         // It grows behind the copy, until its slot is locked.
         bucket.split(|parent| drop(parent.call(&pipeline("APPEND a 0123456789"))));
         let left = |bucket: &Bucket| {
-            let is_upper = |name: &&bytes::Bytes| matches!(home_of(name), Home::Slot(slot) if slot >= MIDDLE);
+            let is_upper = |name: &&bytes::Bytes| matches!(home_of(name), Owner::Slot(slot) if slot >= MIDDLE);
             bucket.groups[0].records.keys().filter(is_upper).count()
         };
         let left_before = left(&bucket);
@@ -145,7 +145,7 @@ fn a_cache_is_not_split_where_a_half_would_lose_the_room_for_its_keys() {
             .for_each(|prefix| fill(&mut bucket.groups[0], prefix, 0..140));
         // With tags, the upper half would have more than half of the slots and a quarter of the bytes.
         (0..100).for_each(|number| drop(ask(&mut bucket.groups[0], &format!("DEL {{c}}{number}"))));
-        let routine = Routine::measure(bucket.map.clone(), bucket.groups[0].moment, 0);
+        let routine = CoordinatorTask::measure(bucket.map.clone(), bucket.groups[0].moment, 0);
         let reports = bucket.drive(routine, |_| {});
         assert!(
             matches!(

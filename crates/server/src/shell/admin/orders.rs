@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Refusal, Survey};
+use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Refusal, LivenessView};
 use torc_core::model::bucket::POOL_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
@@ -37,7 +37,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => {
-            let make = move |cluster: &Cluster, _: &Survey| match cluster.to_create_unused(id) {
+            let make = move |cluster: &Cluster, _: &LivenessView| match cluster.to_create_unused(id) {
                 Some(_) if id != POOL_ID => Err(Problem::bad_request(
                     "this database was never used, so there is nothing to drop",
                 )),
@@ -46,14 +46,14 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             change(shell, make).await.map(done)
         }
         Order::SetDatabases(databases) => {
-            let make = move |cluster: &Cluster, _: &Survey| {
+            let make = move |cluster: &Cluster, _: &LivenessView| {
                 let (expected, databases) = (cluster.epoch(), databases.clone());
                 Ok((Command::SetDatabases { expected, databases }, ()))
             };
             change(shell, make).await.map(done)
         }
         Order::SwapDatabases(first, second) => {
-            let make = move |cluster: &Cluster, _: &Survey| {
+            let make = move |cluster: &Cluster, _: &LivenessView| {
                 let catalog = cluster.catalog();
                 let swapped = [(first, second), (second, first)]
                     .map(|(number, other)| Some((number, catalog.database(other.into())?.clone())));
@@ -69,7 +69,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             change(shell, make).await.map(done)
         }
         Order::SetEvents(events) => {
-            let make = move |cluster: &Cluster, _: &Survey| {
+            let make = move |cluster: &Cluster, _: &LivenessView| {
                 Ok((
                     Command::SetEvents {
                         expected: cluster.epoch(),
@@ -98,7 +98,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             Ok(HttpReply::document(&plan))
         }
         Order::Change(change_request, epoch) => {
-            let make = move |cluster: &Cluster, survey: &Survey| {
+            let make = move |cluster: &Cluster, survey: &LivenessView| {
                 epoch.map_or(Ok(()), |epoch| cluster.expect(epoch))?;
                 preview(&change_request, cluster, survey, rate)
             };
@@ -115,7 +115,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
 fn preview(
     change_request: &ChangeRequest,
     cluster: &Cluster,
-    survey: &Survey,
+    survey: &LivenessView,
     rate: u64,
 ) -> Result<(Command, PlanView), Problem> {
     let preview = change_request.preview(cluster, survey);
@@ -140,7 +140,7 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
 /// Runs a computation on the current cluster state, off the node's thread.
 async fn compute_off_thread<T: Send + 'static>(
     shell: &Shell,
-    work: impl FnOnce(&Cluster, &Survey) -> Result<T, Problem> + Send + 'static,
+    work: impl FnOnce(&Cluster, &LivenessView) -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
     let turn = PLANNER.acquire().await;
     let cluster = Arc::clone(shell.shared.ring().cluster());
@@ -156,7 +156,7 @@ async fn compute_off_thread<T: Send + 'static>(
 /// Has the group decide the command that `make` builds. If another decision comes first, the command is built again.
 async fn change<T: Send + 'static>(
     shell: &Shell,
-    make: impl Fn(&Cluster, &Survey) -> Result<(Command, T), Problem> + Clone + Send + 'static,
+    make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
 ) -> Result<(Answer, T), Problem> {
     need_majority(shell).await?;
     let Ok(_turn) = tokio::time::timeout(DECISION_TIME_MAX, PROPOSER.acquire()).await else {

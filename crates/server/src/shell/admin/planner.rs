@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use torc_core::cluster::{Chore, Planner};
+use torc_core::cluster::{PlannerTask, Planner};
 
 use crate::shell::state::Shell;
 
@@ -25,7 +25,7 @@ pub async fn drive_planner(shell: Rc<Shell>) {
     }
 }
 
-fn next_step(shell: &Shell, planner: &mut Planner) -> Option<Chore> {
+fn next_step(shell: &Shell, planner: &mut Planner) -> Option<PlannerTask> {
     let engine = shell.engine.borrow();
     let node = engine.node();
     if !node.group().is_leading() {

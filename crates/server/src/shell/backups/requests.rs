@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde::Serialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-use torc_backup::restore::{self, Backups, Planned};
+use torc_backup::restore::{self, Backups, PlannedRestore as Planned};
 use torc_backup::{Error, Worker, save};
 use torc_core::base::features;
 use torc_core::base::time::Wall;

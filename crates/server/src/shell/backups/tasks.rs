@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use torc_backup::restore::{self, Step};
 use torc_backup::{Error, Result, Worker, save, verify};
-use torc_core::cluster::backups::{Job, JobChange, JobKind, Progress, TEXT_BYTES_MAX};
+use torc_core::cluster::backups::{Job, JobChange, JobKind, TaskProgress, TEXT_BYTES_MAX};
 use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::POOL;
 use torc_frontends::http::{Code, Order, Problem};
@@ -34,15 +34,15 @@ struct Task<'a> {
     shell: &'a Shell,
     job: &'a Job,
     at: usize,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<TaskProgress>>,
 }
 
 /// Runs task number `at` of a job. Returns when the task is done or reassigned, or the node stops.
 pub(super) async fn run(shell: &Shell, cluster: &Arc<Cluster>, number: u64, at: usize) {
     let job = running(cluster, number).expect("its duty comes from it");
-    let progress = Arc::new(Mutex::new(Progress {
+    let progress = Arc::new(Mutex::new(TaskProgress {
         records_expected: job.tasks[at].progress.records_expected,
-        ..Progress::default()
+        ..TaskProgress::default()
     }));
     let task = Task {
         shell,

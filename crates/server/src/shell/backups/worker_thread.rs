@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use torc_backup::{Ask, Clock, Error, Result, Worker};
-use torc_core::cluster::backups::Progress;
+use torc_core::cluster::backups::TaskProgress;
 use torc_host::archive;
 
 use crate::shell::engine::bursts::TURN_INPUTS_MAX;
@@ -18,7 +18,7 @@ pub(super) async fn run<T: Send + 'static>(
     shell: &Shell,
     time_max: Duration,
     bytes_per_second: u64,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<TaskProgress>>,
     work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (config, (asks, asked)) = (shell.shared.config.backup.clone(), mpsc::unbounded_channel());

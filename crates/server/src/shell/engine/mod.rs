@@ -28,7 +28,7 @@ use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, S
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
-use torc_core::protocol::presence::Change;
+use torc_core::protocol::client_registry::Change;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use torc_core::protocol::presence::{Topology, Update};
+use torc_core::protocol::client_registry::{Topology, Update};
 use torc_frontends::resp::{Discovery, RedisNode};
 use torc_host::config::RESP_PORT;
 

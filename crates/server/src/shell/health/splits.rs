@@ -3,7 +3,7 @@
 use indicatif::HumanBytes;
 use torc_core::base::id::NodeId;
 use torc_core::base::limits::GROUPS_MAX;
-use torc_core::cluster::Survey;
+use torc_core::cluster::LivenessView;
 use torc_core::cluster::group_view::{GroupView, Oversize};
 use torc_core::cluster::ring::Ring;
 use torc_core::node::Node;
@@ -27,7 +27,7 @@ pub(super) fn findings(node: &Node) -> Vec<Finding> {
     node.groups().iter().filter_map(found).collect()
 }
 
-fn obstacle(group: &GroupView, survey: &Survey, ring: &Ring) -> Option<(&'static Kind, String)> {
+fn obstacle(group: &GroupView, survey: &LivenessView, ring: &Ring) -> Option<(&'static Kind, String)> {
     if group.awaits_reconciling {
         let why = "serves no client until it has been reconciled with the other groups";
         return Some((&table::GROUP_UNRECONCILED, why.into()));
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn a_full_disk_the_limit_of_groups_and_a_rescue_are_findings() {
         let cluster = Cluster::found(7, 16, vec![Member::named("n1")], Bucket::initial());
-        let (ring, mut survey) = (Ring::of(cluster.into()), Survey::default());
+        let (ring, mut survey) = (Ring::of(cluster.into()), LivenessView::default());
         let mut group = GroupView {
             bucket: BucketId(3),
             id: GroupId(4),
@@ -96,7 +96,7 @@ mod tests {
             awaits_reconciling: false,
             locks: 0,
         };
-        let told = |group: &GroupView, survey: &Survey| {
+        let told = |group: &GroupView, survey: &LivenessView| {
             obstacle(group, survey, &ring).map(|(kind, why)| format!("{}: {why}", kind.name))
         };
         assert_eq!(told(&group, &survey), None);

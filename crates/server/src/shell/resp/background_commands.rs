@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use torc_core::access::Rights;
 use torc_core::model::outcome::{Answered, Outcome};
 use torc_frontends::http::{NodeRequest, Order};
-use torc_frontends::resp::{Errand, Sending};
+use torc_frontends::resp::{HostRequest, RemoteCommands};
 use torc_redis::{RedisReplies, Replies, Reply, wire};
 
 use crate::shell::shards::Shard;
@@ -22,11 +22,11 @@ const LINE_BYTES_MAX: u64 = 1 << 10;
 /// long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub async fn run(shard: &Shard, errand: Errand, rights: &Rights) -> Outcome {
+pub async fn run(shard: &Shard, errand: HostRequest, rights: &Rights) -> Outcome {
     let replies = match errand {
-        Errand::SwapDatabases(first, second) => vec![order(shard, Order::SwapDatabases(first, second), rights).await],
-        Errand::SetEvents(events) => vec![order(shard, Order::SetEvents(events), rights).await],
-        Errand::Send(sending) => send(&sending).await.unwrap_or_else(|error| {
+        HostRequest::SwapDatabases(first, second) => vec![order(shard, Order::SwapDatabases(first, second), rights).await],
+        HostRequest::SetEvents(events) => vec![order(shard, Order::SetEvents(events), rights).await],
+        HostRequest::Send(sending) => send(&sending).await.unwrap_or_else(|error| {
             vec![Reply::error(format!(
                 "IOERR error or timeout with the target instance, which may have got some keys: {error}"
             ))]
@@ -50,7 +50,7 @@ async fn order(shard: &Shard, order: Order, rights: &Rights) -> Reply {
     ))
 }
 
-async fn send(sending: &Sending) -> io::Result<Vec<Reply>> {
+async fn send(sending: &RemoteCommands) -> io::Result<Vec<Reply>> {
     let time_max = Duration::from_millis(sending.timeout_ms).min(SILENCE_MAX);
     let mut stream = timeout(time_max, TcpStream::connect((&*sending.host, sending.port))).await??;
     stream.set_nodelay(true)?;

@@ -13,7 +13,7 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Discovery, Errand, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Discovery, HostRequest, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
 use torc_redis::JobLimits;
 
 use crate::shell::clients::Client;
@@ -67,7 +67,7 @@ impl Host for RespHost<'_> {
         self.shard.request(command, waiter);
     }
 
-    fn send(&mut self, ticket: Ticket, errand: Errand) {
+    fn send(&mut self, ticket: Ticket, errand: HostRequest) {
         let (shard, client, rights) = (
             Rc::clone(self.shard),
             Rc::clone(self.client),

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use torc_frontends::resp::{Source, Ticket};
+use torc_frontends::resp::{TrackedGroup, Ticket};
 
 use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;
@@ -22,7 +22,7 @@ pub async fn follow_changes(shard: Rc<Shard>) {
     }
 }
 
-async fn follow(shard: Rc<Shard>, source: Source) {
+async fn follow(shard: Rc<Shard>, source: TrackedGroup) {
     let (clients, address) = (&shard.shared.clients, SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
     let (tracker, client) = (
         &clients.resp.tracker,

@@ -8,7 +8,7 @@ use torc_core::consistent::{Rescue, records};
 use torc_core::protocol::effect::Input;
 use torc_core::raft::{Content, Entry};
 use torc_txn::groups::slots_in;
-use torc_txn::names::{Home, home_of};
+use torc_txn::names::{Owner, owner_of as home_of};
 
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::checkers::raft::{Committed, RaftChecker};
@@ -182,7 +182,7 @@ fn changes_shared_records(raft: &RaftChecker, kept: usize, mut has_slots: bool) 
     for (position, Committed { entry, .. }) in raft.log.iter().enumerate() {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
-            is_changed |= has_slots && position >= kept && home_of(name) == Home::Everywhere;
+            is_changed |= has_slots && position >= kept && home_of(name) == Owner::Everywhere;
             has_slots |= (record.and_then(|record| slots_in(name, &record))).is_some_and(|slots| !slots.is_empty());
         });
     }

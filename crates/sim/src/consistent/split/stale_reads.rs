@@ -3,7 +3,7 @@
 //! the list once had.
 
 use torc_core::base::limits::STALE_MS_MAX;
-use torc_core::raft::PATIENCE_MS;
+use torc_core::raft::ELECTION_TIMEOUT_MS;
 
 use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, CallFate, Shape};
@@ -22,7 +22,7 @@ fn staleness_us_max(setup: &Setup) -> u64 {
     let network = &setup.network;
     let tail_us = u64::from(network.tail > 0) * network.tail_us_max;
     let slowness_us = u64::from(setup.faults.contains(&FaultKind::SlowPeer)) * SLOW_PEER_US_MAX;
-    (STALE_MS_MAX + PATIENCE_MS) * 1_000 + network.delay_us.1 + tail_us + slowness_us + SLACK_US
+    (STALE_MS_MAX + ELECTION_TIMEOUT_MS) * 1_000 + network.delay_us.1 + tail_us + slowness_us + SLACK_US
 }
 
 pub(super) fn check(

@@ -1,7 +1,7 @@
 //! The clients' requests. The table has the key `p`, and at times a global index on `g` and `p`.
 
 use serde_json::{Value, json};
-use torc_dynamodb::{Attempt, Caller, Operation, Plan, Response};
+use torc_dynamodb::{Attempt, Caller, Operation, RequestPlan, Response};
 use torc_txn::{Job, Replies};
 
 use crate::rng::Rng;
@@ -169,7 +169,7 @@ pub(super) fn job_of(operation: &str, body: &Value, attempt: Option<(usize, u32)
         if is_of_stream { "Streams" } else { "" }
     );
     match Operation::of_target(&target).and_then(|it| it.plan(text.as_bytes(), &caller)) {
-        Ok(Plan::Call(call)) => call.job,
+        Ok(RequestPlan::Call(call)) => call.job,
         other => panic!("{operation} {text} is planned as {other:?}"),
     }
 }

@@ -7,7 +7,7 @@ use torc_core::base::id::RequestId;
 use torc_core::model::bucket::POOL_ID;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
-use torc_dynamodb::{Caller, Operation, Plan, Response};
+use torc_dynamodb::{Caller, Operation, RequestPlan, Response};
 
 use crate::checkers::{Violation, bounds};
 use crate::consistent::history::call::{Call, CallFate, Shape};
@@ -241,7 +241,7 @@ impl Invocation {
             ..Caller::default()
         };
         match Operation::of_target(&format!("DynamoDB_20120810.{name}")).and_then(|it| it.plan(&body, &caller)) {
-            Ok(Plan::Call(call)) => call,
+            Ok(RequestPlan::Call(call)) => call,
             other => panic!("{name} {json} is planned as {other:?}"),
         }
     }

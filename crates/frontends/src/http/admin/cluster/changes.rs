@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use torc_core::base::features;
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
-use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, Survey};
+use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, LivenessView};
 use torc_core::consistent::Rescue;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;
@@ -51,7 +51,7 @@ pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueRequest, Problem> {
 impl PlanView {
     /// The plan of a change request that was tried on this cluster, at the given transfer rate.
     #[must_use]
-    pub fn of(preview: &Preview, cluster: &Cluster, survey: &Survey, bytes_per_second: u64) -> Self {
+    pub fn of(preview: &Preview, cluster: &Cluster, survey: &LivenessView, bytes_per_second: u64) -> Self {
         let shares = preview.after.shares();
         let partition_bytes = survey.partition_bytes(cluster);
         let bytes_of = |copies: u32| partition_bytes.saturating_mul(copies.into());
@@ -75,7 +75,7 @@ impl PlanView {
     }
 }
 
-fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String> {
+fn warnings(preview: &Preview, cluster: &Cluster, survey: &LivenessView) -> Vec<String> {
     let mut warnings = losses(cluster, &preview.removed);
     warnings.extend(losses_beside_rebuilds(cluster, &preview.removed, survey));
     warnings.extend(
@@ -167,7 +167,7 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
 
 /// A warning about further data that can be lost because other replicas are not ready. They may be rebuilding; gossip
 /// does not say.
-fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey) -> Option<String> {
+fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &LivenessView) -> Option<String> {
     if removed.is_empty() {
         return None;
     }

@@ -158,7 +158,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
-    use torc_core::cluster::{ChangeRequest, Member, Survey};
+    use torc_core::cluster::{ChangeRequest, Member, LivenessView};
     use torc_core::model::bucket::Bucket;
 
     use super::*;
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn a_group_says_that_a_removed_replica_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);
-        let (mut change_request, mut survey) = (ChangeRequest::default(), Survey::default());
+        let (mut change_request, mut survey) = (ChangeRequest::default(), LivenessView::default());
         change_request.remove.push("n3".into());
         survey.away.insert(NodeId(3));
         survey.dead.insert(NodeId(3));

@@ -6,7 +6,7 @@ use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
+use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, LivenessView};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::node::Node;
@@ -28,7 +28,7 @@ impl Problem {
 
     /// 503 if the cluster group can't decide anything now; otherwise `None`.
     #[must_use]
-    pub fn of_group(cluster: &Cluster, survey: &Survey) -> Option<Self> {
+    pub fn of_group(cluster: &Cluster, survey: &LivenessView) -> Option<Self> {
         let Blocked { message, advice } = group_words(cluster, survey)?;
         Some(Self::new(Code::Unavailable, format!("{message}; {advice}")))
     }
@@ -100,7 +100,7 @@ fn blocked(message: String, advice: String) -> Blocked {
     Blocked { message, advice }
 }
 
-pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Blocked> {
+pub(super) fn group_words(cluster: &Cluster, survey: &LivenessView) -> Option<Blocked> {
     if survey.reaches_majority() {
         let what = "the cluster group finds no leader, so members and buckets can't change";
         let advice = "start all nodes, or if most voters have lost their disks: torc cluster rescue";
@@ -193,7 +193,7 @@ pub fn machine_may_stop(node: &Node) -> HttpReply {
 /// Answers whether these nodes may stop at once. `name` is what a refusal calls them.
 fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
     let (survey, ring, groups) = (node.survey(), node.ring(), node.groups());
-    let needed = |survey: &Survey| {
+    let needed = |survey: &LivenessView| {
         let verdict = survey.may_stop(stopping, ring);
         verdict
             .and_then(|()| survey.groups_may_lose(stopping, &groups, ring))
@@ -233,14 +233,14 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
 }
 
 /// A liveness view in which all members are ready: the best that waiting for other nodes can bring.
-fn all_ready(cluster: &Cluster) -> Survey {
+fn all_ready(cluster: &Cluster) -> LivenessView {
     let ready = Usage {
         is_ready: true,
         ..Usage::default()
     };
-    Survey {
+    LivenessView {
         usage: cluster.members().map(|(id, _)| (id, ready)).collect(),
-        ..Survey::default()
+        ..LivenessView::default()
     }
 }
 

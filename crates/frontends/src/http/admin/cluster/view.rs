@@ -7,7 +7,7 @@ use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, Survey};
+use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, LivenessView};
 use torc_core::node::Node;
 
 use crate::http::admin::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
@@ -81,7 +81,7 @@ fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
     counts
 }
 
-fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
+fn blocked(cluster: &Cluster, survey: &LivenessView) -> Vec<Blocked> {
     let mut all = Vec::from_iter(group_words(cluster, survey));
     if let Phase::Blocked(obstacle) = cluster.phase() {
         all.push(obstacle_words(cluster, obstacle));
@@ -104,7 +104,7 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
 }
 
 impl NodeRow {
-    fn of(id: NodeId, member: &Member, moves: MovesView, virtual_nodes: usize, node: &Node, survey: &Survey) -> Self {
+    fn of(id: NodeId, member: &Member, moves: MovesView, virtual_nodes: usize, node: &Node, survey: &LivenessView) -> Self {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
@@ -150,7 +150,7 @@ impl MovesView {
         Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
     }
 
-    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &Survey) -> Self {
+    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &LivenessView) -> Self {
         let is_copying = share.to_take > 0 && !survey.away.contains(&id);
         let usage = survey.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);

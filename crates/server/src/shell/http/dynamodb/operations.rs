@@ -9,10 +9,9 @@ use torc_core::access::Identity;
 use torc_core::model::bucket::POOL_ID;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, Plan, Response, Result};
-use torc_frontends::dynamodb as frontend;
+use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, RequestPlan, Response, Result};
+use torc_frontends::dynamodb::{self as frontend, Refused, Try, gzip};
 use torc_frontends::dynamodb::signature::Claim;
-use torc_frontends::dynamodb::{Refused, Try, gzip};
 use torc_frontends::http::HttpReply;
 use torc_frontends::requests::{self, Verdict};
 use torc_frontends::resp::Ticket;
@@ -79,8 +78,8 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
         }
     };
     let (response, needs) = match plan(shard, client, request, operation, body).await {
-        Ok(Plan::Call(call)) => (perform(shard, client, request, operation, &call).await, call.needs),
-        Ok(Plan::Answer(response)) => (response, Vec::new()),
+        Ok(RequestPlan::Call(call)) => (perform(shard, client, request, operation, &call).await, call.needs),
+        Ok(RequestPlan::Answer(response)) => (response, Vec::new()),
         Err(error) => (error.into(), Vec::new()),
     };
     measures.answered(operation.name, &needs, &response, began, shard.begin_turn().time);
@@ -101,7 +100,7 @@ async fn plan(
     request: &Request<'_>,
     operation: Operation,
     body: Bytes,
-) -> Result<Plan> {
+) -> Result<RequestPlan> {
     let body = unpack(shard, client, request.headers, body).await?;
     let (settings, Claim { access_key, region }) = (&shard.shared.config.dynamodb, request.claim);
     let attempt = Try::of(request.headers).filter(|_| settings.retry_once);
@@ -116,8 +115,8 @@ async fn plan(
     };
     let plan = operation.plan(&body, &caller)?;
     let needs: &[Need] = match &plan {
-        Plan::Call(call) => &call.needs,
-        Plan::Answer(_) => &[],
+        RequestPlan::Call(call) => &call.needs,
+        RequestPlan::Answer(_) => &[],
     };
     if let Err(denied) = frontend::permit(&request.who.rights, needs) {
         let (audit, action) = (&shard.shared.security.audit, frontend::action(operation.name, needs));
