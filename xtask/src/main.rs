@@ -1,5 +1,6 @@
 //! Project tasks, run as `cargo xtask <task>`.
 
+mod base;
 mod bench;
 mod chaos;
 mod children;
@@ -12,10 +13,10 @@ mod fuzz;
 mod hosts;
 mod leader;
 mod packages;
+mod previous_release;
 mod redis_suite;
 mod server;
 mod simulator;
-mod svg;
 mod tidy;
 
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Torc's rates over those of another server as bars: a row for each case, a panel for each length of pipeline.
 
 use super::standing::{self, Standing};
-use crate::svg::{BLUE, GREY, RED, Svg};
+use crate::base::svg::{BLUE, GREY, RED, Svg};
 
 const WIDTH: f64 = 800.0;
 const LEFT: f64 = 230.0;

@@ -1,27 +1,17 @@
 //! The servers of a comparison on one node: Torc, an older Torc, and its rivals from conda-forge.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::ValueEnum;
 
-use super::Bench;
-use super::connection::Connection;
-use crate::chaos::patiently;
+use super::context::Bench;
+use super::measuring::connection::Connection;
+use super::rival::Rival;
+use crate::base::retry::patiently;
 use crate::server::{Durability, Kind, Server};
-use crate::{children, packages};
 
 /// A consistent bucket serves once it has elected its leader.
 const ELECTION_TIME_MAX: Duration = Duration::from_secs(30);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Rival {
-    Valkey,
-    Redis,
-    Kvrocks,
-}
 
 /// The kind of Torc's bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,38 +34,6 @@ pub struct Entrant {
     pub server: Server,
     /// The one that it is measured in.
     pub database: u8,
-}
-
-impl Rival {
-    /// Installs it if need be. One on the path is not taken: it may be years old.
-    pub fn program(self, root: &Path) -> anyhow::Result<PathBuf> {
-        let (name, version) = match self {
-            Self::Valkey => ("valkey-server", "9.1"),
-            Self::Redis => ("redis-server", "8.8"),
-            Self::Kvrocks => ("kvrocks", "2.14"),
-        };
-        let program = format!("bin/{name}");
-        Ok(packages::from_conda_forge(root, &format!("{name}={version}"), &program)?.join(program))
-    }
-
-    /// Its name and the version that it reports.
-    pub fn version(self, root: &Path) -> anyhow::Result<String> {
-        let said = children::said(Command::new(self.program(root)?).arg("--version"))?;
-        let word = said.split(' ').find(|word| word.contains('.'));
-        let word = word.with_context(|| format!("no version in `{said}`"))?;
-        Ok(format!("{self:?} {}", word.trim_start_matches("v=")))
-    }
-
-    /// The arguments that give it this durability.
-    pub fn settings(self, durability: Durability) -> Vec<String> {
-        let settings: &[&str] = match (self, durability) {
-            (Self::Kvrocks, Durability::Always) => &["--rocksdb.write_options.sync", "yes"],
-            (Self::Kvrocks, Durability::EverySecond) => &["--rocksdb.write_options.sync", "no"],
-            // No snapshots: the append-only file alone makes writes durable, as Torc's WAL does.
-            _ => &["--save", "", "--appendonly", "yes", "--appendfsync", durability.redis()],
-        };
-        settings.iter().map(|&word| word.to_owned()).collect()
-    }
 }
 
 impl Mode {
@@ -161,7 +119,7 @@ impl Entrant {
     }
 }
 
-/// For [`super::run::Pace::alternate`].
+/// For [`crate::bench::measuring::run::Pace::alternate`].
 pub fn names(entrants: &[Entrant]) -> Vec<&str> {
     entrants.iter().map(|entrant| entrant.name.as_str()).collect()
 }

@@ -1,100 +1,36 @@
 //! `cargo xtask bench`: Torc against Valkey, Redis, Kvrocks, etcd and dynalite at the same durability, and what its own
-//! mechanisms cost. [`options::Part`] lists the parts; each has a file or folder.
+//! mechanisms cost. [`options::Part`] lists the parts; each has a file or folder in `parts/`.
 //!
 //! Runs alternate between the servers, so that a machine that slows down slows all; what is compared are medians. Every
 //! result stands beside the disk's fdatasync rate; directories in memory are refused.
 
-mod cgroup;
 mod chart;
-mod comparison;
-mod connection;
-mod cpu;
-mod dynamodb;
+mod context;
 mod entrants;
-mod etcd;
-mod expiry;
-mod failover;
-mod level;
-mod load;
-mod loading;
+mod measuring;
 mod options;
+mod parts;
 mod picture;
-mod repair;
-mod run;
-mod security;
-mod shards;
-mod single;
-mod size;
+mod results;
+mod rival;
 mod standing;
-mod table;
-mod upkeep;
 mod valkey_benchmark;
 mod workload;
-mod ycsb;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 use clap::ValueEnum;
-use serde::Serialize;
 
-use crate::children;
-use crate::server::{self, Durability, Kind, Server};
-use entrants::Rival;
-use failover::Failover;
-use load::{Disk, Generator};
-pub use options::Options;
-use options::Part;
-use repair::Repair;
-
-/// How many keys both sides hold.
-const KEYS: u64 = 100_000;
-
-/// All that was measured, as written to the JSON file.
-#[derive(Debug, Default, Serialize)]
-pub struct Results {
-    /// Redis stood on both sides.
-    pub self_check: bool,
-    /// Why some results are missing.
-    pub ended_early: Option<String>,
-    /// Pairs of runs of each case, in the parts that name no pace of their own.
-    pub pairs: usize,
-    /// Measured seconds of each run.
-    pub seconds: f64,
-    /// Processors of the machine.
-    pub processors: usize,
-    /// The disk, once before each part.
-    pub disks: Vec<Disk>,
-    /// The common commands on one node.
-    pub single: Option<single::Single>,
-    /// One node with more data than memory.
-    pub ycsb: Option<ycsb::Ycsb>,
-    /// One node that is loaded while clients read.
-    pub loading: Option<loading::Loading>,
-    /// Three nodes that repair their differences.
-    pub repair: Option<Repair>,
-    /// Background work against the rate of clients.
-    pub upkeep: Option<upkeep::Upkeep>,
-    /// One node with one, two and three shards.
-    pub shards: Option<shards::Shards>,
-    /// Keys that are written with a ttl, and expire.
-    pub expiry: Option<expiry::Expiry>,
-    /// Disk and memory under short-lived keys.
-    pub level: Option<level::Level>,
-    /// A minute in which a node is killed and returns.
-    pub failover: Option<Failover>,
-    /// Three nodes against etcd.
-    pub etcd: Option<etcd::AgainstEtcd>,
-    /// Many watchers, and the cost of the change feed.
-    pub watches: Option<etcd::watches::Watches>,
-    /// The cost of keys and TLS.
-    pub security: Option<security::Costs>,
-    /// The DynamoDB port.
-    pub dynamodb: Option<dynamodb::Port>,
-    /// Far more keys than memory holds.
-    pub size: Option<size::Size>,
-}
+use self::context::{Bench, KEYS};
+use self::measuring::load::Generator;
+pub use self::options::Options;
+use self::options::Part;
+use self::parts::{
+    dynamodb, etcd, expiry, failover, level, loading, repair, security, shards, single, size, upkeep, ycsb,
+};
+use self::results::Results;
+use crate::server;
 
 /// Builds, measures, prints, and writes `bench.json`, `bench.md` and the pictures into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
@@ -134,10 +70,10 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         ..Results::default()
     };
     // What was measured before a failure is still written.
-    let measured = bench.measure(&mut results);
+    let measured = measure(&bench, &mut results);
     results.ended_early = measured.as_ref().err().map(|error| format!("{error:#}"));
     std::fs::create_dir_all(&folder)?;
-    let text = table::markdown(&results);
+    let text = results::markdown(&results);
     println!("\n{text}");
     let files = [
         ("bench.json", Some(serde_json::to_string_pretty(&results)?)),
@@ -154,60 +90,26 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     measured
 }
 
-struct Bench {
-    root: PathBuf,
-    options: Options,
-    program: PathBuf,
-    /// An older `torc`.
-    before: Option<PathBuf>,
-    data: PathBuf,
-    generator: Generator,
-    pairs: usize,
-}
-
-impl Bench {
-    fn measure(&self, results: &mut Results) -> anyhow::Result<()> {
-        let (root, options) = (&self.root, &self.options);
-        for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
-            match part {
-                Part::Single => single::measure(self, results)?,
-
-                Part::Ycsb => ycsb::measure(self, results)?,
-                Part::Loading => loading::measure(self, results)?,
-                Part::Repair => repair::measure(self, options.repair_keys, results)?,
-                Part::Upkeep => upkeep::measure(self, results)?,
-                Part::Shards => shards::measure(self, results)?,
-                Part::Expiry => expiry::measure(self, results)?,
-                Part::Level => level::measure(self, results)?,
-                Part::Failover => failover::measure(self, results)?,
-                Part::Etcd => etcd::measure(self, results)?,
-                Part::Watches => etcd::watches::measure(self, results)?,
-                Part::Security => results.security = Some(security::measure(root, self, self.before.as_deref())?),
-                Part::Dynamodb => dynamodb::measure(root, self, options.table_items, results)?,
-                Part::Size => size::measure(self, results)?,
-            }
+fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
+    let (root, options) = (&bench.root, &bench.options);
+    let disks = &mut results.disks;
+    for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
+        match part {
+            Part::Single => single::measure(bench, disks, &mut results.single)?,
+            Part::Ycsb => ycsb::measure(bench, disks, &mut results.ycsb)?,
+            Part::Loading => loading::measure(bench, &mut results.loading)?,
+            Part::Repair => repair::measure(bench, options.repair_keys, disks, &mut results.repair)?,
+            Part::Upkeep => upkeep::measure(bench, disks, &mut results.upkeep)?,
+            Part::Shards => shards::measure(bench, disks, &mut results.shards)?,
+            Part::Expiry => expiry::measure(bench, disks, &mut results.expiry)?,
+            Part::Level => level::measure(bench, disks, &mut results.level)?,
+            Part::Failover => failover::measure(bench, disks, &mut results.failover)?,
+            Part::Etcd => etcd::measure(bench, disks, &mut results.etcd)?,
+            Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
+            Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),
+            Part::Dynamodb => dynamodb::measure(root, bench, options.table_items, disks, &mut results.dynamodb)?,
+            Part::Size => size::measure(bench, disks, &mut results.size)?,
         }
-        Ok(())
     }
-
-    /// The disk's rate, for a part whose servers `torc bench` does not fill.
-    fn disk(&self) -> anyhow::Result<Disk> {
-        let server = Server::start(Kind::Torc, &self.program, &self.fresh("disk")?, Durability::Always)?;
-        let generator = Generator {
-            keys: 1,
-            ..self.generator.clone()
-        };
-        generator.fill(&server)
-    }
-
-    /// Torc's and those of the rivals, which are installed if need be.
-    fn versions(&self, rivals: &[Rival]) -> anyhow::Result<Vec<String>> {
-        let torc = children::said(Command::new(&self.program).arg("--version"));
-        let rivals = rivals.iter().map(|rival| rival.version(&self.root));
-        std::iter::once(torc).chain(rivals).collect()
-    }
-
-    fn fresh(&self, name: &str) -> anyhow::Result<PathBuf> {
-        server::emptied(self.data.join(name))
-    }
+    Ok(())
 }

@@ -3,14 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum, value_parser};
+use serde::Serialize;
 
-use super::entrants::Rival;
-use super::level::Life;
-use super::run::Pace;
-use super::single::Row;
-use super::size::SizeOptions;
-use super::upkeep::Work;
-use super::ycsb::Mix;
+use super::measuring::run::Pace;
+use super::rival::Rival;
 
 /// Options of the comparison.
 #[derive(Debug, Clone, Args)]
@@ -117,6 +113,86 @@ pub(super) enum Part {
     Dynamodb,
     /// One node with a hundred million keys, and a cluster with twenty million. Only `--only` runs it.
     Size,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Row {
+    AvailableGet,
+    AvailableSet,
+    BufferedSet,
+    AvailableHset,
+    ConsistentGet,
+    ConsistentSet,
+    ConsistentIncr,
+    ConsistentLpush,
+    ConsistentZadd,
+    ConsistentLimiter,
+}
+
+/// In the order in which they run: what only reads leaves the data as it was loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Mix {
+    /// Reads only, of all keys equally often.
+    Uniform,
+    /// Reads only.
+    C,
+    /// 95 % reads, 5 % updates.
+    B,
+    /// Half reads, half updates.
+    A,
+}
+
+/// Some kinds of work, which are measured on a cluster of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Work {
+    /// A join, a leave and a rebuild.
+    Moves,
+    /// A snapshot transfer and a split.
+    Groups,
+    /// DBSIZE and a listing.
+    Keys,
+    /// A replica that catches up.
+    Repair,
+    /// An import and a restore of an available bucket.
+    Restore,
+    /// The same of a consistent one.
+    ConsistentRestore,
+    /// The sweep after a trim.
+    Trim,
+}
+
+/// What is written, and how it dies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Life {
+    /// Strings with a ttl, in an available bucket.
+    Strings,
+    /// Strings that are deleted.
+    Deletes,
+    /// Hashes of three fields that are deleted.
+    Hashes,
+    /// Such hashes with a ttl.
+    ExpiringHashes,
+    /// Strings with a ttl, in a bucket with siblings.
+    Siblings,
+    /// Strings with a ttl, in a consistent bucket.
+    Consistent,
+    /// The same in a split bucket.
+    Split,
+}
+
+/// Options of the part `size`.
+#[derive(Debug, Clone, Args)]
+pub struct SizeOptions {
+    /// Keys of the single node in the part `size`, which need 200 bytes of disk each; 0 leaves it out.
+    #[arg(long, default_value_t = 100_000_000)]
+    pub node_keys: u64,
+    /// Keys of the cluster in the part `size`, which need 1,300 bytes of disk each; 0 leaves it out.
+    #[arg(long, default_value_t = 20_000_000)]
+    pub cluster_keys: u64,
+    /// The memory of each node in the part `size`, with its page cache.
+    #[arg(long, value_name = "MIB", default_value_t = 1_024, value_parser = value_parser!(u64).range(128..1 << 30))]
+    pub node_memory: u64,
 }
 
 impl Options {

@@ -1,7 +1,7 @@
 //! A minute in which a node is killed and returns, as a picture that is small enough for a page.
 
-use super::failover::Failover;
-use crate::svg::{BLUE, GREY, RED, Svg};
+use super::parts::failover::Failover;
+use crate::base::svg::{BLUE, GREY, RED, Svg};
 
 const WIDTH: f64 = 800.0;
 const HEIGHT: f64 = 250.0;
@@ -57,9 +57,9 @@ pub fn draw(failover: &Failover) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::failover::Failover;
-    use super::super::load::Series;
     use super::draw;
+    use crate::bench::measuring::load::Series;
+    use crate::bench::parts::failover::Failover;
 
     #[test]
     fn the_picture_has_a_point_for_each_second_and_says_what_failed() {

@@ -4,9 +4,10 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use super::entrants::{Mode, Rival, Role};
-use super::run::Runs;
-use super::table::grouped;
+use super::entrants::{Mode, Role};
+use super::measuring::numbers::grouped;
+use super::measuring::run::Runs;
+use super::rival::Rival;
 
 #[derive(Debug, Serialize)]
 pub struct Standing {
@@ -167,8 +168,8 @@ fn decimal(ratio: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::run::{Run, Runs};
     use super::{Mode, Rival, Role, Standing};
+    use crate::bench::measuring::run::{Run, Runs};
 
     fn ratio(rates: &[(Role, f64)]) -> Option<f64> {
         let runs = |&(_, operations_per_second): &(Role, f64)| {

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
-use super::Bench;
-use super::entrants::{self, Entrant, Rival};
-use super::run::{Answered, Pace, Run, Runs};
+use super::context::Bench;
+use super::entrants::{self, Entrant};
+use super::measuring::run::{Answered, Pace, Run, Runs};
+use super::rival::Rival;
 use crate::children;
 
 pub const CONNECTIONS: u64 = 50;

@@ -2,9 +2,9 @@
 
 use anyhow::Context;
 
-use super::cpu::Reading;
 use super::entrants::Entrant;
-use crate::chaos::Draw;
+use super::measuring::cpu::Reading;
+use crate::base::draw::Draw;
 
 /// A rate limiter with fixed windows.
 const LIMITER: &str = "local count = redis.call('INCR', KEYS[1]) \

@@ -3,112 +3,34 @@
 //! After each fault the ring must come to rest by itself, and at the end all replicas must hold the same. What clients
 //! of the consistent bucket and of tables were answered must be linearizable.
 
-mod access;
-mod bank;
-mod calm;
-mod change;
-mod cluster;
-mod fault;
-mod flood;
-mod group;
-mod history;
-mod known;
-mod meter;
-mod mixed;
-mod node;
-mod plot;
-mod report;
-mod rotation;
-mod rounds;
-mod sample;
-mod securing;
-mod stages;
-mod strong;
-mod tables;
-mod upgrade;
-mod wave;
-mod writer;
+mod clients;
+mod faults;
+mod nodes;
+mod options;
+mod reporting;
+mod scenarios;
 
 use std::ffi::OsStr;
-use std::num::NonZero;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Parser;
 
+use self::clients::bank::Bank;
+use self::clients::history;
+use self::clients::strong::{self, Strong};
+use self::clients::tables::Tables;
+use self::clients::writer::{Totals, Writer, all_at_once, under_load};
+use self::nodes::cluster::Cluster;
+pub use self::options::Options;
+use self::reporting::report::Report;
+use self::reporting::sample::Sampler;
+use self::scenarios::meter::{self, Meter};
+use self::scenarios::{calm, rotation, rounds, securing, stages, upgrade, wave};
 use crate::{children, server};
-
-use self::bank::Bank;
-use self::change::Change;
-use self::cluster::Cluster;
-use self::fault::Fault;
-use self::meter::Meter;
-use self::report::Report;
-use self::sample::Sampler;
-use self::strong::Strong;
-use self::tables::Tables;
-use self::writer::{Totals, Writer};
-
-#[derive(clap::Args)]
-pub struct Options {
-    /// For how long new faults are injected, in minutes.
-    #[arg(long, default_value_t = 60)]
-    minutes: u64,
-    /// Draws faults and keys; the time by default. With an odd one the nodes are in two data centres.
-    #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
-    seed: u64,
-    /// Clients, each with keys of its own.
-    #[arg(long, default_value = "8")]
-    clients: NonZero<usize>,
-    /// Requests a second of all clients together, at most.
-    #[arg(long, default_value = "1000")]
-    rate: NonZero<u32>,
-    /// Keys of all clients together. A value has 1 KB on average.
-    #[arg(long, default_value = "50000")]
-    keys: NonZero<usize>,
-    /// Partitions of the ring. With fewer, a change takes less processor time.
-    #[arg(long, default_value_t = 256)]
-    partitions: u32,
-    /// A fault lasts up to this many seconds.
-    #[arg(long, default_value_t = 25, alias = "trouble-seconds")]
-    fault_seconds: u64,
-    /// Only these faults.
-    #[arg(long, value_delimiter = ',', alias = "troubles")]
-    faults: Vec<Fault>,
-    /// Only these changes of the ring.
-    #[arg(long, value_delimiter = ',')]
-    changes: Vec<Change>,
-    /// No faults: measure what it costs to go from 3 nodes to 6 and back.
-    #[arg(long, conflicts_with_all = ["minutes", "fault_seconds", "faults", "changes"])]
-    calm: bool,
-    /// No faults: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
-    #[arg(long, conflicts_with_all = ["minutes", "fault_seconds", "faults", "changes", "calm"])]
-    wave: bool,
-    #[command(flatten)]
-    shape: wave::Shape,
-    /// Kills, pauses, cuts, a full disk and an abort, each in every stage of a move.
-    #[arg(long, conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave"])]
-    stages: bool,
-    /// The `torc` to run; by default a release build of this tree.
-    #[arg(long)]
-    torc: Option<PathBuf>,
-    /// No faults but restarts: replace --torc by this one, node by node.
-    #[arg(long, value_name = "TORC", requires = "torc",
-        conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
-    upgrade_to: Option<PathBuf>,
-    /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
-    #[arg(long, conflicts_with_all = ["calm", "wave", "stages"])]
-    secured: bool,
-    /// The nodes share four machines, so that the fault kill-machine strikes several.
-    #[arg(long, conflicts_with_all = ["calm", "wave", "upgrade_to"])]
-    machines: bool,
-    /// Where chaos.json, chaos.svg and the histories strong.jsonl and tables.jsonl go.
-    #[arg(long, default_value = "target/chaos")]
-    out: PathBuf,
-}
 
 /// Runs it with the flags of `words`, and with those that name programs.
 pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Result<()> {
@@ -263,67 +185,4 @@ fn inject_fault(
     unequal?;
     ensure!(report.is_clean(), "the run was not clean");
     Ok(())
-}
-
-fn all_at_once(writers: &mut [Writer], work: fn(&mut Writer)) {
-    std::thread::scope(|scope| {
-        for writer in writers {
-            scope.spawn(move || work(writer));
-        }
-    });
-}
-
-/// The clients work, and `beside` does, for as long as `task` takes.
-fn under_load<T>(writers: &mut [Writer], beside: impl FnOnce(&AtomicBool) + Send, task: impl FnOnce() -> T) -> T {
-    let is_over = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        for writer in writers {
-            scope.spawn(|| writer.work(&is_over));
-        }
-        scope.spawn(|| beside(&is_over));
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(task));
-        is_over.store(true, Ordering::Relaxed);
-        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
-}
-
-/// Tries again until it succeeds or the time is over.
-pub fn patiently<T>(time_max: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let began = Instant::now();
-    loop {
-        match attempt() {
-            Err(_) if began.elapsed() < time_max => std::thread::sleep(Duration::from_millis(200)),
-            result => return result.with_context(|| format!("after {} s", time_max.as_secs())),
-        }
-    }
-}
-
-fn now_ms() -> u64 {
-    let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    since.as_millis() as u64
-}
-
-/// A small generator (SplitMix64), so that a seed draws the same faults and keys again.
-#[derive(Debug, Clone)]
-pub struct Draw(u64);
-
-impl Draw {
-    /// Another stream of numbers for each `stream`.
-    pub fn new(seed: u64, stream: u64) -> Self {
-        Self(seed ^ stream.wrapping_mul(0x9e37_79b9_7f4a_7c15))
-    }
-
-    /// One of them; there must be one.
-    pub fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len() as u64) as usize]
-    }
-
-    /// Less than `bound`.
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (word ^ (word >> 31)) % bound.max(1)
-    }
 }

@@ -6,7 +6,6 @@
 
 mod clients;
 mod migrate;
-pub mod previous;
 mod programs;
 mod recipe;
 mod scripts;

@@ -9,10 +9,10 @@ use anyhow::Context;
 
 use super::programs::{Kind, Program};
 use super::test_count::TestCount;
-use super::{Round, clients, previous, testing};
-use crate::children::cargo;
-use crate::simulator::Job;
-use crate::{children, dynamodb, packages, simulator, tidy};
+use super::{Round, clients, testing};
+use crate::children::{self, cargo};
+use crate::simulator::{self, Job};
+use crate::{dynamodb, packages, previous_release, tidy};
 
 pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
@@ -338,10 +338,10 @@ fn judge(root: &Path) -> anyhow::Result<String> {
 
 /// A rolling upgrade from the previous release, and the securing of that cluster, under the checking clients.
 fn upgrade(root: &Path) -> anyhow::Result<String> {
-    let (from, to) = (previous::build(root)?, crate::server::build_quickly(root)?);
+    let (from, to) = (previous_release::build(root)?, crate::server::build_quickly(root)?);
     let programs = [("--torc", from.as_path()), ("--upgrade-to", to.as_path())];
     crate::chaos::check(root, "--secured --keys 5000 --rate 300 --partitions 64", &programs)?;
-    Ok(format!(": from {:.7}", previous::COMMIT))
+    Ok(format!(": from {:.7}", previous_release::COMMIT))
 }
 
 /// A minute of faults.

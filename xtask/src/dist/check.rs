@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::builder::PossibleValuesParser;
 
-use super::tools::Tool::{self, Conda, Debian, Exact};
-use super::{BUILD_TIME_MAX, Options, read, stage, tools};
-use crate::children;
-use crate::ci::previous;
+use super::{BUILD_TIME_MAX, Options, read, stage};
+use crate::packages::tools::Tool::{self, Conda, Debian, Exact};
+use crate::packages::tools::{self};
+use crate::{children, previous_release};
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
@@ -123,9 +123,9 @@ fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow:
 
 /// Puts the program and the chart of the previous release into a folder.
 fn stage_previous(root: &Path, folder: &Path) -> anyhow::Result<()> {
-    stage::copy(&previous::build(root)?, &folder.join("torc"))?;
+    stage::copy(&previous_release::build(root)?, &folder.join("torc"))?;
     let archive = folder.join("chart.tar");
-    let words = ["archive", previous::COMMIT, "deploy/helm", "--output"];
+    let words = ["archive", previous_release::COMMIT, "deploy/helm", "--output"];
     read(Command::new("git").current_dir(root).args(words).arg(&archive))?;
     read(Command::new("tar").current_dir(folder).arg("-xf").arg(&archive)).map(drop)
 }

@@ -8,7 +8,6 @@ mod image;
 mod licences;
 mod stage;
 mod tarball;
-pub mod tools;
 
 use std::ffi::OsStr;
 use std::fs;

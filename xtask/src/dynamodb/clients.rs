@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use serde_json::json;
 
 use super::Tools;
-use crate::chaos::patiently;
+use crate::base::retry::patiently;
 use crate::children::{self, Running};
 use crate::client::Client;
 use crate::leader::Leader;

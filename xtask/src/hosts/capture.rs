@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::network::{BRIDGE, Network};
-use crate::chaos::patiently;
+use crate::base::retry::patiently;
 use crate::{children, server};
 
 const WAIT_TIME_MAX: Duration = Duration::from_secs(30);

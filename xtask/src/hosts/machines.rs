@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::clients::{CA, Clients};
 use super::network::{Host, Network};
 use super::{RESP_PORT, USER, WAIT_TIME_MAX, await_rest, set_up};
-use crate::chaos::patiently;
+use crate::base::retry::patiently;
 
 const SERVICES: [&str; 3] = ["torc", "torc@2", "torc@3"];
 /// An available, a consistent and a split one.

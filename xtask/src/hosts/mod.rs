@@ -20,7 +20,7 @@ use anyhow::{Context, bail, ensure};
 use self::capture::{Capture, Traffic};
 use self::clients::{CA, Clients, KEY_MARK, PROFILE, VALUE_MARK};
 use self::network::{Host, NAMESPACES, Network};
-use crate::chaos::patiently;
+use crate::base::retry::patiently;
 use crate::packages::{self, Program};
 use crate::{children, server};
 

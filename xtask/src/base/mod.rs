@@ -1,0 +1,5 @@
+//! Small tools that depend on nothing else here.
+
+pub mod draw;
+pub mod retry;
+pub mod svg;

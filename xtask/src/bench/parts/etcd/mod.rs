@@ -1,0 +1,195 @@
+//! Three nodes of Torc against three of etcd, each through its usual Go client: synced writes and linearizable reads
+//! as fast as they go, and the latency of writes at one rate that all sustain.
+//!
+//! The program in `load/` makes the load. Its module also pins the etcd that is built for the comparison.
+
+pub mod watches;
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use serde::Serialize;
+
+use crate::bench::context::{Bench, KEYS};
+use crate::bench::entrants::Mode;
+use crate::bench::measuring::cpu::Reading;
+use crate::bench::measuring::load::Disk;
+use crate::bench::measuring::numbers::grouped;
+use crate::bench::measuring::run::{Pace, Run, Runs};
+use crate::bench::valkey_benchmark::VALUE_BYTES;
+use crate::server::{Durability, Kind, Server};
+use crate::{children, packages};
+
+const PACE: Pace = Pace {
+    rounds: 3,
+    seconds: 2.0,
+};
+const SIDES: [&str; 3] = ["etcd", "Torc, consistent", "Torc, available at quorum"];
+const CLIENTS: [usize; 2] = [64, 256];
+/// The fixed rate is this share of what the slowest side reaches with the fewer clients.
+const FIXED_SHARE: f64 = 0.5;
+/// A side that answers less than this share of the fixed rate has not sustained it.
+const SUSTAINED_SHARE: f64 = 0.95;
+const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
+const RUN_TIME_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// What was measured. Runs are in the order of [`SIDES`].
+#[derive(Debug, Serialize)]
+pub struct AgainstEtcd {
+    pace: Pace,
+    keys: u64,
+    version: String,
+    saturated: Vec<(String, Vec<Runs>)>,
+    /// With the writes a second that were asked for.
+    fixed: Option<(u64, Vec<Runs>)>,
+}
+
+pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<AgainstEtcd>) -> anyhow::Result<()> {
+    let (pace, keys) = (bench.options.pace(PACE), bench.options.scaled(KEYS));
+    let built = build(&bench.root)?;
+    let version = children::said(Command::new(built.join("etcd")).arg("--version"))?;
+    disks.push(bench.disk()?);
+    let measured = result.insert(AgainstEtcd {
+        pace,
+        keys,
+        version: version.lines().next().unwrap_or_default().replace(" Version:", ""),
+        saturated: Vec::new(),
+        fixed: None,
+    });
+
+    let start = |kind, program: &Path, name| Server::start(kind, program, &bench.fresh(name)?, Durability::Always);
+    let etcd = start(Kind::ThreeEtcd, &built.join("etcd"), "etcd")?;
+    let torc = start(Kind::TorcDev, &bench.program, "against-etcd")?;
+    let in_mode = |mode: Mode| (&torc, format!("torc -database {}", mode.database()));
+    let sides = [
+        (&etcd, "etcd".to_owned()),
+        in_mode(Mode::Consistent),
+        in_mode(Mode::Available),
+    ];
+    let output = bench.data.join("load.txt");
+    let load = |at: usize, words: &str| {
+        let ((server, store), seconds) = (&sides[at], pace.seconds);
+        let words = format!(
+            "-store {store} -addresses {} -keys {keys} -value-bytes {VALUE_BYTES} -seconds {seconds} {words}",
+            server.addresses.join(",")
+        );
+        let time_max = RUN_TIME_MAX + Duration::from_secs_f64(2.0 * seconds);
+        children::run_aside(
+            Command::new(built.join("load")).args(words.split(' ')),
+            &output,
+            time_max,
+        )?;
+        anyhow::Ok(std::fs::read_to_string(&output)?)
+    };
+    let compare = |words: String| {
+        println!("against etcd: {words}");
+        pace.alternate(&SIDES, |at| {
+            Run::observe(sides[at].0, || {
+                let said = load(at, &words)?;
+                serde_json::from_str(said.lines().last().unwrap_or_default()).context(said)
+            })
+        })
+    };
+
+    for (at, (server, _)) in sides.iter().enumerate() {
+        load(at, "-operation fill -clients 6")?;
+        Reading::at_rest(&server.pids)?;
+    }
+    for (name, operation) in [("writes", "set"), ("reads", "get")] {
+        for clients in CLIENTS {
+            let runs = compare(format!("-operation {operation} -clients {clients}"))?;
+            measured.saturated.push((format!("{name}, {clients} clients"), runs));
+        }
+    }
+    let slowest = measured.saturated[0].1.iter().map(Runs::rate).fold(f64::MAX, f64::min);
+    let rate = bench
+        .options
+        .rate
+        .unwrap_or(((slowest * FIXED_SHARE) as u64).next_multiple_of(100));
+    let runs = compare(format!("-operation set -clients {} -rate {rate}", CLIENTS[1]))?;
+    measured.fixed = Some((rate, runs));
+    Ok(())
+}
+
+/// Lints and builds the program in Go, and builds etcd. Says in which folder `load` and `etcd` are.
+fn build(root: &Path) -> anyhow::Result<PathBuf> {
+    packages::ensure_all(&[("go", "golang-go")])?;
+    let (sources, built) = (
+        root.join("xtask/src/bench/parts/etcd/load"),
+        root.join("target/tools/etcd-load"),
+    );
+    let unformatted = children::said(Command::new("gofmt").arg("-l").arg(&sources))?;
+    ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
+    println!("building etcd and its load, which takes minutes the first time");
+    for (name, package) in [("load", "."), ("etcd", "go.etcd.io/etcd/server/v3")] {
+        let mut go = Command::new("go");
+        go.current_dir(&sources).args(["build", "-buildvcs=false", "-o"]);
+        children::run(go.arg(built.join(name)).arg(package), BUILD_TIME_MAX)?;
+    }
+    children::run(Command::new("go").current_dir(&sources).arg("vet"), BUILD_TIME_MAX)?;
+    Ok(built)
+}
+
+impl AgainstEtcd {
+    /// Its tables.
+    pub fn append(&self, text: &mut String) {
+        let _ = writeln!(
+            text,
+            "\n## Three nodes against etcd\n\n{} through its Go client, and Torc through go-redis; clients are spread \
+             over all nodes. {} keys, values of {VALUE_BYTES} bytes. CPU time is that of all three nodes. {} Ratios \
+             are over etcd.\n\n| case | server | operations/s | ratio | spread | CPU, µs/op | ratio | \
+             client's CPU, µs/op | p99, ms |\n|---|---|--:|--:|--:|--:|--:|--:|--:|",
+            self.version,
+            grouped(self.keys as f64),
+            self.pace.sentence()
+        );
+        for (case, sides) in &self.saturated {
+            for side in sides {
+                let _ = writeln!(
+                    text,
+                    "| {case} | {} | {} | **{:.2}** | {:.0} % | {:.1} | **{:.3}** | {:.1} | {:.1} |",
+                    side.server,
+                    grouped(side.rate()),
+                    side.rate() / sides[0].rate(),
+                    side.spread * 100.0,
+                    side.median.cpu_us,
+                    side.median.cpu_us / sides[0].median.cpu_us,
+                    side.median.generator_us,
+                    side.median.p99_us / 1e3,
+                );
+            }
+        }
+        if let Some((rate, sides)) = &self.fixed {
+            append_fixed(text, *rate as f64, sides);
+        }
+    }
+}
+
+fn append_fixed(text: &mut String, rate: f64, sides: &[Runs]) {
+    let _ = writeln!(
+        text,
+        "\nAt {} writes a second. A latency counts from when the write was due.\n\n\
+         | server | writes/s | p50, ms | p99, ms | ratio | p99 of each run | CPU, µs/op |\n\
+         |---|--:|--:|--:|--:|--:|--:|",
+        grouped(rate)
+    );
+    for side in sides {
+        let is_sustained = side.rate() >= rate * SUSTAINED_SHARE;
+        let each = side.runs.iter().map(|run| format!("{:.1}", run.p99_us / 1e3));
+        let _ = writeln!(
+            text,
+            "| {} | {}{} | {:.2} | {:.2} | **{:.2}** | {} | {:.1} |",
+            side.server,
+            grouped(side.rate()),
+            if is_sustained { "" } else { ", **not sustained**" },
+            side.median.p50_us / 1e3,
+            side.median.p99_us / 1e3,
+            side.median.p99_us / sides[0].median.p99_us,
+            Vec::from_iter(each).join(", "),
+            side.median.cpu_us,
+        );
+    }
+}

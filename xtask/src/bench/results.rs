@@ -1,0 +1,150 @@
+//! The results of all parts, and their Markdown.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::measuring::load::Disk;
+use super::parts::failover::Failover;
+use super::parts::repair::Repair;
+use super::parts::{dynamodb, etcd, expiry, level, loading, security, shards, single, size, upkeep, ycsb};
+
+/// All that was measured, as written to the JSON file.
+#[derive(Debug, Default, Serialize)]
+pub struct Results {
+    /// Redis stood on both sides.
+    pub self_check: bool,
+    /// Why some results are missing.
+    pub ended_early: Option<String>,
+    /// Pairs of runs of each case, in the parts that name no pace of their own.
+    pub pairs: usize,
+    /// Measured seconds of each run.
+    pub seconds: f64,
+    /// Processors of the machine.
+    pub processors: usize,
+    /// The disk, once before each part.
+    pub disks: Vec<Disk>,
+    /// The common commands on one node.
+    pub single: Option<single::Single>,
+    /// One node with more data than memory.
+    pub ycsb: Option<ycsb::Ycsb>,
+    /// One node that is loaded while clients read.
+    pub loading: Option<loading::Loading>,
+    /// Three nodes that repair their differences.
+    pub repair: Option<Repair>,
+    /// Background work against the rate of clients.
+    pub upkeep: Option<upkeep::Upkeep>,
+    /// One node with one, two and three shards.
+    pub shards: Option<shards::Shards>,
+    /// Keys that are written with a ttl, and expire.
+    pub expiry: Option<expiry::Expiry>,
+    /// Disk and memory under short-lived keys.
+    pub level: Option<level::Level>,
+    /// A minute in which a node is killed and returns.
+    pub failover: Option<Failover>,
+    /// Three nodes against etcd.
+    pub etcd: Option<etcd::AgainstEtcd>,
+    /// Many watchers, and the cost of the change feed.
+    pub watches: Option<etcd::watches::Watches>,
+    /// The cost of keys and TLS.
+    pub security: Option<security::Costs>,
+    /// The DynamoDB port.
+    pub dynamodb: Option<dynamodb::Port>,
+    /// Far more keys than memory holds.
+    pub size: Option<size::Size>,
+}
+
+/// All tables, with what they stand on.
+pub fn markdown(results: &Results) -> String {
+    let mut text = String::from("# Benchmarks\n\n");
+    if results.self_check {
+        text.push_str("**A check of the harness: Redis stands on both sides. No number here is Torc's.**\n\n");
+    }
+    if let Some(reason) = &results.ended_early {
+        let _ = writeln!(text, "**Incomplete: {reason}**\n");
+    }
+    let _ = writeln!(
+        text,
+        "Servers and load generators share {} processors.\n",
+        results.processors
+    );
+    for disk in &results.disks {
+        let _ = writeln!(
+            text,
+            "Disk: {}, {:.0} fdatasync/s of one thread (p50 {:.0} µs, p99 {:.0} µs).",
+            disk.file_system, disk.fdatasync_per_second, disk.fdatasync_p50_us, disk.fdatasync_p99_us
+        );
+    }
+    if let Some(single) = &results.single {
+        single.append(&mut text);
+    }
+    if let Some(ycsb) = &results.ycsb {
+        ycsb.append(&mut text);
+    }
+    if let Some(shards) = &results.shards {
+        shards.append(&mut text);
+    }
+    if let Some(expiry) = &results.expiry {
+        expiry.append(&mut text);
+    }
+    if let Some(level) = &results.level {
+        level.append(&mut text);
+    }
+    if let Some(etcd) = &results.etcd {
+        etcd.append(&mut text);
+    }
+    if let Some(watches) = &results.watches {
+        watches.append(&mut text);
+    }
+    if let Some(loading) = &results.loading {
+        loading.append(&mut text);
+    }
+    if let Some(repair) = &results.repair {
+        append_repair(&mut text, repair);
+    }
+    if let Some(upkeep) = &results.upkeep {
+        upkeep.append(&mut text);
+    }
+    if let Some(failover) = &results.failover {
+        let _ = writeln!(text, "\n## A node is killed and returns\n\n{}", failover.sentence());
+    }
+    if let Some(security) = &results.security {
+        security.append(&mut text);
+    }
+    if let Some(port) = &results.dynamodb {
+        port.append(&mut text);
+    }
+    if let Some(size) = &results.size {
+        size.append(&mut text);
+    }
+    text
+}
+
+fn append_repair(text: &mut String, repair: &Repair) {
+    let Repair { keys, idle, .. } = repair;
+    let _ = writeln!(
+        text,
+        "\n## Anti-entropy, three nodes with {keys} keys each\n\nNothing differs, a node: {:.2} % of a core and {:.0} \
+         bytes/s; with anti-entropy paused {:.2} % and {:.0} bytes/s.\n",
+        idle.cpu * 100.0,
+        idle.bytes_per_second,
+        idle.cpu_paused * 100.0,
+        idle.bytes_per_second_paused
+    );
+    text.push_str(
+        "| keys that differ | repaired in s | bytes between the nodes | of them as when idle | the rest, per \
+        key |\n|--:|--:|--:|--:|--:|\n",
+    );
+    for row in &repair.repaired {
+        let rest = row.bytes.saturating_sub(row.bytes_idle);
+        let _ = writeln!(
+            text,
+            "| {} | {:.1} | {} | {} | {} |",
+            row.differing,
+            row.seconds,
+            row.bytes,
+            row.bytes_idle,
+            rest / row.differing
+        );
+    }
+}

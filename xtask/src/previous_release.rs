@@ -1,0 +1,40 @@
+//! The previous release, built from the history of this repository.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Context;
+
+use crate::children;
+
+const BUILD_TIME_MAX: Duration = Duration::from_secs(45 * 60);
+/// Release 0.3.0.
+pub const COMMIT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
+
+/// Builds it as the tests are built, once, and says where the program is.
+pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = root.join("target/releases").join(COMMIT);
+    let program = folder.join("torc");
+    if program.exists() {
+        return Ok(program);
+    }
+    let (source, archive) = (folder.join("source"), folder.join("source.tar"));
+    std::fs::create_dir_all(&source)?;
+    let mut git = Command::new("git");
+    git.current_dir(root)
+        .args(["archive", COMMIT, "--output"])
+        .arg(&archive);
+    children::run(&mut git, BUILD_TIME_MAX)
+        .with_context(|| format!("cannot read commit {COMMIT}; a shallow clone needs `git fetch --unshallow`"))?;
+    children::run(
+        Command::new("tar").current_dir(&source).arg("-xf").arg(&archive),
+        BUILD_TIME_MAX,
+    )?;
+    let words = ["build", "--locked", "--package", "torc", "--target-dir", "target"];
+    children::run(children::cargo(&source).args(words), BUILD_TIME_MAX)?;
+    std::fs::rename(source.join("target/debug/torc"), &program)?;
+    std::fs::remove_dir_all(source)?;
+    std::fs::remove_file(archive)?;
+    Ok(program)
+}
