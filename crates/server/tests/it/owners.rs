@@ -12,7 +12,7 @@ const SERVICE: u32 = 65_534;
 /// One node that has not started, with an empty directory of the service's account.
 fn of_service() -> Option<Cluster> {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("not run: it needs root");
+        crate::harness::not_run("it needs root");
         return None;
     }
     let cluster = Cluster::configure(&Settings {

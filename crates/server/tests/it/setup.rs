@@ -210,7 +210,7 @@ fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_ec
             .spawn()
     };
     let Ok(mut first) = on_terminal("--root a --new-token") else {
-        return println!("skipped: script(1) is not installed");
+        return crate::harness::not_run("script(1) is not installed");
     };
     let _keyboard = first.stdin.take();
     let shown = done(&first.wait_with_output().expect("a child of ours"));
@@ -296,7 +296,7 @@ pub fn on_own_machine(script: &str) -> Option<String> {
             .output()
     };
     if !within("ip link set lo up && command -v setpriv").is_ok_and(|tried| tried.status.success()) {
-        println!("skipped: it takes root, unshare(1), setpriv(1) and ip(8)");
+        crate::harness::not_run("it takes root, unshare(1), setpriv(1) and ip(8)");
         return None;
     }
     Some(done(&within(script).expect("unshare starts")))

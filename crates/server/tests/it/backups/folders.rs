@@ -135,7 +135,7 @@ impl Drop for Process {
 fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they_lack_one() {
     const GROUP: u32 = 60_000;
     if !rustix::process::geteuid().is_root() || Command::new("setpriv").arg("--version").output().is_err() {
-        return println!("skipped: it takes root and setpriv(1)");
+        return crate::harness::not_run("it takes root and setpriv(1)");
     }
     // Other accounts may not reach the build's own folder.
     let (turn, dir) = (Turn::take(), tempfile::tempdir().expect("a directory"));

@@ -14,7 +14,7 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// One of so many mebibytes; `None`, and why is printed, where nothing can be mounted.
+    /// One of so many mebibytes; `None`, and the test is reported as not run, where nothing can be mounted.
     pub fn mount(mebibytes: u64) -> Option<Self> {
         let dir = tempfile::Builder::new()
             .prefix("disk-")
@@ -38,7 +38,7 @@ impl SmallDisk {
         {
             "tmpfs"
         } else {
-            println!("skipped: this machine lets the test mount neither a loop device nor a tmpfs (it takes root)");
+            super::not_run("this machine lets the test mount neither a loop device nor a tmpfs (it takes root)");
             return None;
         };
         Some(Self { path, kind, _dir: dir })

@@ -36,6 +36,8 @@ impl Turn {
                         std::io::stderr(),
                         "{name} took more than {TEST_TIME_MAX:?}: everything ends here"
                     );
+                    // `cargo xtask ci` then runs the remaining tests in a new process.
+                    let _ = super::notes::append("hung", &name, "it overran its time limit");
                     // The nodes' standard input closes with this process, and they stop.
                     std::process::abort();
                 }

@@ -170,7 +170,7 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
 #[test]
 fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {
     if !rustix::process::geteuid().is_root() {
-        return println!("not run: only root can take another account's rights");
+        return crate::harness::not_run("only root can take another account's rights");
     }
     let cluster = Cluster::configure(&crate::harness::Settings {
         below: Path::new("/var/tmp"),
