@@ -20,5 +20,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt && rustup default stable
-      - run: .ci/run
+      # A check that can't run fails in CI. Some tests mount disks and make namespaces, which takes root, and cargo-deny
+      # and mdBook come from conda-forge.
+      - name: Check
+        run: |
+          docker run --rm --entrypoint cat mambaorg/micromamba:2 /bin/micromamba > "$RUNNER_TEMP/micromamba"
+          chmod +x "$RUNNER_TEMP/micromamba"
+          docker run --rm --init --privileged --shm-size 2g --volume "$PWD:/src" --workdir /src \
+            --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" rust:1-bookworm \
+            sh -c 'git config --global safe.directory /src && rustup component add clippy rustfmt && .ci/run'

@@ -17,6 +17,7 @@ mod previous_release;
 mod redis_suite;
 mod server;
 mod simulator;
+mod site;
 mod tidy;
 
 use std::path::{Path, PathBuf};
@@ -45,6 +46,8 @@ enum Task {
     Tidy,
     /// Make the clients ready that process tests use.
     Clients,
+    /// Render the manual, with search, into target/site.
+    Site,
     /// Make the tarball, the Debian package and the container image in target/artifacts.
     Dist(dist::Options),
     /// Compare one node with Redis at the same durability, and measure three nodes.
@@ -85,7 +88,8 @@ fn main() -> ExitCode {
         Task::Ci(options) => ci::run(&root, &options),
         Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
-        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready{clients}")),
+        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready: {clients}")),
+        Task::Site => site::render(&root).map(|remark| println!("site: {remark}")),
         Task::Dist(options) => dist::run(&root, &options),
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),

@@ -18,11 +18,19 @@ pub enum Job {
     Repro,
     /// Runs every planted bug until it is caught.
     Mutants,
+    /// Lists the kinds of seeds.
+    Kinds,
 }
 
 /// Builds the simulator and runs the job with further arguments.
 pub fn run(root: &Path, job: Job, arguments: &[String], time_max: Duration) -> anyhow::Result<()> {
     children::run(&mut command(root, job, arguments), time_max)
+}
+
+/// What `torc-sim kinds` prints. It is built as for a sweep.
+pub fn kinds(root: &Path, time_max: Duration) -> anyhow::Result<String> {
+    let (output, ended) = children::run_and_read(&mut command(root, Job::Kinds, &[]), time_max)?;
+    ended.map(|()| output)
 }
 
 fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
@@ -40,6 +48,7 @@ fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
     let name = match job {
         Job::Sweep => "sweep",
         Job::Repro => "repro",
+        Job::Kinds => "kinds",
         Job::Mutants => {
             command.args(["--features", "mutants"]);
             "mutants"

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use crate::children;
-use crate::packages::{Program, ensure, from_pypi};
+use crate::packages::{Program, ensure, ensure_all, from_pypi};
 
 /// redis-py; this version speaks RESP3 unless asked for `protocol=2`.
 const REDIS_PY: &str = "redis==8.1.0";
@@ -46,12 +46,27 @@ const PROGRAMS: &[Program] = &[
         command: "git",
         package: "git",
     },
+    Program {
+        command: "script",
+        package: "bsdutils",
+    },
+];
+
+/// Commands and their packages for the tests that mount disks, make namespaces or change accounts, which only root can.
+const FOR_ROOT: &[(&str, &str)] = &[
+    ("ip", "iproute2"),
+    ("mount", "mount"),
+    ("setpriv", "util-linux"),
+    ("unshare", "util-linux"),
 ];
 
 /// Makes the clients ready and says which they are.
 pub fn prepare(root: &Path) -> anyhow::Result<String> {
     ensure(PROGRAMS)?;
+    if rustix::process::geteuid().is_root() {
+        ensure_all(FOR_ROOT)?;
+    }
     from_pypi(&root.join("target/clients"), &format!("{REDIS_PY}\n{BOTO3}"))?;
     let redis = children::ask("redis-cli", &["--version"]).unwrap_or_default();
-    Ok(format!(": {redis}, {REDIS_PY}, {BOTO3}"))
+    Ok(format!("{redis}, {REDIS_PY}, {BOTO3}"))
 }

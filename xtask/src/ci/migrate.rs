@@ -23,5 +23,5 @@ pub fn check(root: &Path) -> anyhow::Result<String> {
     }
     let count = TestCount::read(&std::fs::read_to_string(output)?);
     anyhow::ensure!(count.passed > 0, "no test has run");
-    Ok(format!(": {} tests passed", count.passed))
+    Ok(format!("{} tests passed", count.passed))
 }

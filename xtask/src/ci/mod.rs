@@ -1,210 +1,165 @@
-//! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long searches,
-//! which must pass before a capability is called done.
+//! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long checks,
+//! which must pass before a capability is called done. They take hours, so it runs only what has not yet passed on
+//! this tree.
 //!
 //! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
 
 mod clients;
+mod history;
 mod migrate;
+mod outcome;
+mod plan;
 mod programs;
 mod recipe;
+mod run;
 mod scripts;
+mod search;
 mod steps;
+mod table;
 mod test_count;
+mod test_notes;
 mod testing;
+mod tree;
 
 use std::path::Path;
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::bail;
-
-use crate::children;
+use anyhow::{Context, anyhow};
 
 pub use self::clients::prepare as prepare_clients;
-use self::steps::{AFTER_AN_EDIT, PLAN, Step};
+use self::history::History;
+use self::plan::{Round, Step};
+use self::run::Run;
+use self::steps::{AFTER_AN_EDIT, PLAN};
+use crate::base::not_run;
+use crate::children;
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// Steps to run, one after another; all but the long searches if none is named.
+    /// Steps to run, one after another, with those that they need; all but the long checks if none is named.
+    /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on this tree.
     steps: Vec<String>,
-    /// The long searches too: thousands of seeds of the simulator, and all planted bugs.
+    /// The long checks too. Steps that have passed on exactly this tree are not run again.
     #[arg(long, conflicts_with = "steps")]
     all: bool,
-}
-
-/// Steps that run one after another beside others.
-type Lane = &'static [Step];
-
-/// Lanes that run at the same time.
-struct Round {
-    lanes: &'static [Lane],
-    /// Only `--all` has it.
-    is_long: bool,
+    /// First forget what has passed on this tree.
+    #[arg(long)]
+    fresh: bool,
+    /// Run nothing: print the table of --all for this tree, and fail unless every step has passed.
+    #[arg(long, conflicts_with_all = ["steps", "fresh"])]
+    status: bool,
 }
 
 /// Runs the named steps, or the plan.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let run = Run::new(root)?;
-    if options.steps.is_empty() {
-        for round in PLAN.iter().filter(|round| options.all || !round.is_long) {
-            std::thread::scope(|scope| {
-                for (number, lane) in round.lanes.iter().enumerate() {
-                    let run = &run;
-                    scope.spawn(move || {
-                        if number > 0 {
-                            // Lints must not starve the nodes of tests. On Linux this concerns this thread and what it
-                            // starts.
-                            let _ = rustix::process::nice(10);
-                        }
-                        lane.iter().for_each(|step| run.step(step));
-                    });
-                }
-            });
-            run.look_for_survivors();
-        }
+    let started = Instant::now();
+    let is_all = options.all || options.status;
+    let steps = if options.steps.is_empty() {
+        let rounds = PLAN.iter().filter(|round| is_all || !round.is_long);
+        rounds.flat_map(Round::steps).collect()
     } else {
-        for step in find(&options.steps)? {
-            run.step(step);
-            run.look_for_survivors();
-        }
+        plan::find(PLAN, &options.steps)?
+    };
+    // Without git there is no history, and only `--all` needs one.
+    let history = match History::open(root) {
+        Err(error) if is_all => return Err(error),
+        history => history,
+    };
+    if let Ok(history) = &history
+        && options.fresh
+    {
+        history.forget()?;
     }
-    run.sum_up()
+    let run = Run::new(root, &options.steps, history);
+    children::adopt_orphans()?;
+    if !options.steps.is_empty() {
+        one_by_one(&run, &steps);
+    } else if !is_all {
+        in_rounds(&run, &steps);
+    } else if !options.status {
+        let left = steps.iter().filter(|step| !run.has_passed(step));
+        in_rounds(&run, &plan::find(PLAN, &Vec::from_iter(left.map(|step| step.name)))?);
+    }
+    let verdict = sum_up(&run, &steps, is_all);
+    let one_tree = run.ensure_one_tree();
+    let tree = match (&one_tree, tree::clean_commit(root)) {
+        (Err(error), _) => format!("not remembered: {error:#}"),
+        (Ok(()), Some(commit)) => format!("on commit {commit}"),
+        (Ok(()), None) => "on a tree with uncommitted changes".to_owned(),
+    };
+    println!("ci: {:.1} s, {tree}", started.elapsed().as_secs_f32());
+    println!("{}", verdict?);
+    if is_all {
+        one_tree.context("the steps have not passed on one tree")?;
+    }
+    Ok(())
 }
 
 /// `cargo xtask test`.
 pub fn test(root: &Path) -> anyhow::Result<()> {
-    let run = Run::new(root)?;
-    AFTER_AN_EDIT.iter().for_each(|step| run.step(step));
-    run.look_for_survivors();
-    run.sum_up()
+    let run = Run::new(root, &[], Err(anyhow!("these are not the steps of `ci`")));
+    let steps = Vec::from_iter(AFTER_AN_EDIT);
+    children::adopt_orphans()?;
+    one_by_one(&run, &steps);
+    println!("{}", sum_up(&run, &steps, false)?);
+    Ok(())
 }
 
-/// The steps of these names, in the order of the plan.
-fn find(names: &[String]) -> anyhow::Result<Vec<&'static Step>> {
-    let all = || PLAN.iter().flat_map(|round| round.lanes).copied().flatten();
-    if let Some(unknown) = names.iter().find(|name| all().all(|step| step.name != name.as_str())) {
-        let known: Vec<&str> = all().map(|step| step.name).collect();
-        bail!("no step `{unknown}`; the steps are: {}", known.join(", "));
+fn one_by_one(run: &Run, steps: &[&Step]) {
+    for step in steps {
+        run.step(step);
+        run.look_for_survivors(&[step]);
     }
-    Ok(all()
-        .filter(|step| names.iter().any(|name| name == step.name))
-        .collect())
 }
 
-/// One run of steps.
-struct Run<'a> {
-    root: &'a Path,
-    started: Instant,
-    /// How each step ended: its name, and whether it passed.
-    ended: Mutex<Vec<(&'static str, bool)>>,
+fn in_rounds(run: &Run, steps: &[&Step]) {
+    for round in PLAN {
+        let mut due = Vec::from_iter(round.steps());
+        due.retain(|step| steps.iter().any(|other| other.name == step.name));
+        run.round(round, &due);
+        run.look_for_survivors(&due);
+    }
 }
 
-impl<'a> Run<'a> {
-    fn new(root: &'a Path) -> anyhow::Result<Self> {
-        children::adopt_orphans()?;
-        Ok(Self {
-            root,
-            started: Instant::now(),
-            ended: Mutex::default(),
-        })
-    }
-
-    fn step(&self, step: &Step) {
-        let started = Instant::now();
-        let missing = step.needs.iter().find(|needed| self.has_failed(needed));
-        let result = match missing {
-            Some(missing) => Err(anyhow::anyhow!("it needs `{missing}`, which failed")),
-            None => {
-                println!("== {}", step.name);
-                (step.run)(self.root)
-            }
-        };
-        let seconds = started.elapsed().as_secs_f32();
-        match &result {
-            Ok(remark) => println!("== {}: ok in {seconds:.1} s{remark}", step.name),
-            Err(error) => println!("== {}: FAILED in {seconds:.1} s: {error:#}", step.name),
-        }
-        self.note(step.name, result.is_ok());
-    }
-
-    fn note(&self, name: &'static str, is_ok: bool) {
-        self.ended.lock().expect("no holder panics").push((name, is_ok));
-    }
-
-    fn has_failed(&self, name: &str) -> bool {
-        let ended = self.ended.lock().expect("no holder panics");
-        ended.iter().any(|(other, is_ok)| *other == name && !is_ok)
-    }
-
-    /// Ends every process that a step left behind, which is a failure of its own.
-    fn look_for_survivors(&self) {
-        let survivors = children::survivors(Duration::from_secs(5));
-        for survivor in &survivors {
-            println!("== left behind, and ended now: {} ({})", survivor.command, survivor.pid);
-        }
-        if !survivors.is_empty() {
-            self.note("processes left behind", false);
-        }
-    }
-
-    fn sum_up(self) -> anyhow::Result<()> {
-        let seconds = self.started.elapsed().as_secs_f32();
-        let ended = self.ended.into_inner().expect("no holder panics");
-        let failed: Vec<&str> = ended
-            .iter()
-            .filter(|(_, is_ok)| !is_ok)
-            .map(|(name, _)| *name)
-            .collect();
-        let passed = ended.len() - failed.len();
-        println!();
-        if !failed.is_empty() {
-            bail!(
-                "ci: {passed} steps passed in {seconds:.1} s; failed: {}",
-                failed.join(", ")
-            );
-        }
-        println!("ci: {passed} steps passed in {seconds:.1} s; no process left behind");
-        Ok(())
-    }
+/// Prints the table, and gives its verdict.
+fn sum_up(run: &Run, steps: &[&Step], is_all: bool) -> anyhow::Result<String> {
+    let rows = Vec::from_iter(steps.iter().flat_map(|step| run.rows(step)));
+    println!("\n{}", table::format(&rows));
+    table::verdict(&rows, is_all || not_run::is_fatal())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const FAILS: Step = Step {
-        name: "fails",
-        needs: &[],
-        run: |_| bail!("why"),
-    };
-    const NEEDS_IT: Step = Step {
-        name: "needs it",
-        needs: &["fails"],
-        run: |_| panic!("it must not run"),
-    };
-    const PASSES: Step = Step {
-        name: "passes",
-        needs: &[],
-        run: |_| Ok(String::new()),
-    };
-
-    #[test]
-    fn an_unknown_step_is_refused_with_the_names_of_all_steps() {
-        let error = find(&["tests-fast".to_owned()])
-            .map(|_| ())
-            .expect_err("there is no such step");
-        assert!(error.to_string().contains("fmt, tidy"), "{error}");
+    fn found(names: &[&str]) -> anyhow::Result<Vec<&'static str>> {
+        Ok(plan::find(PLAN, names)?.iter().map(|step| step.name).collect())
     }
 
     #[test]
-    fn a_failed_step_keeps_only_those_from_running_that_need_it() {
-        let run = Run::new(Path::new(".")).expect("Linux can");
-        [FAILS, NEEDS_IT, PASSES].iter().for_each(|step| run.step(step));
-        let error = run.sum_up().expect_err("two steps failed").to_string();
-        assert!(
-            error.contains("1 steps passed") && error.ends_with("failed: fails, needs it"),
-            "{error}"
+    fn an_unknown_step_is_refused_with_the_names_of_all_steps() {
+        for name in ["tests-fast", "tests:fast"] {
+            let error = found(&[name]).expect_err("there is no such step");
+            assert!(error.to_string().contains("fmt, tidy"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_step_brings_those_that_it_needs() -> anyhow::Result<()> {
+        assert_eq!(
+            found(&["search:moves", "tests"])?,
+            ["build", "clients", "tests", "search"]
         );
+        Ok(())
+    }
+
+    #[test]
+    fn what_a_step_needs_is_in_an_earlier_round() {
+        for (at, round) in PLAN.iter().enumerate() {
+            for step in round.steps() {
+                assert!(plan::find(&PLAN[..at], step.needs).is_ok(), "{}", step.name);
+            }
+        }
     }
 }

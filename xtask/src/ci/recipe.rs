@@ -56,7 +56,7 @@ pub fn follow(root: &Path) -> anyhow::Result<String> {
         packed.contains("torc") && unpacked == packed,
         "the recipe in {PAGE} builds {unpacked:?} from the packages, which are {packed:?}"
     );
-    Ok(format!(": the manual's recipe finds all {} crates", packed.len()))
+    Ok(format!("the manual's recipe finds all {} crates", packed.len()))
 }
 
 fn recipe_in(page: &str) -> Option<&str> {

@@ -7,34 +7,30 @@ use std::time::Duration;
 
 use anyhow::Context;
 
+use super::plan::{Round, Step, Work, step};
 use super::programs::{Kind, Program};
 use super::test_count::TestCount;
-use super::{Round, clients, testing};
-use crate::children::{self, cargo};
-use crate::simulator::{self, Job};
-use crate::{dynamodb, packages, previous_release, tidy};
+use super::test_notes::{self, TestNotes};
+use super::{clients, search, testing};
+use crate::children::cargo;
+use crate::packages::tools::{self, Tool};
+use crate::simulator::Job;
+use crate::{children, dynamodb, packages, previous_release, simulator, site, tidy};
 
 pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
 const SWEEP_SEEDS: u32 = 100;
-/// Seeds of the long sweep.
-const SEARCH_SEEDS: u32 = 5_000;
-/// For the costliest kinds of runs: the fewest at which a sweep checks its coverage.
-const SHORT_SEARCH_SEEDS: u32 = 2_000;
 /// Seeds that each planted bug has to be caught within.
 const MUTANT_SEEDS: u32 = 5_000;
 
-/// A step: its name, the steps without which it makes no sense, and what it does; the answer is a remark for the
-/// summary.
-pub struct Step {
-    pub name: &'static str,
-    pub needs: &'static [&'static str],
-    pub run: fn(&Path) -> anyhow::Result<String>,
-}
+const CARGO_DENY: Tool = Tool::Conda("cargo-deny", "cargo-deny=0.19");
 
-const fn step(name: &'static str, needs: &'static [&'static str], run: fn(&Path) -> anyhow::Result<String>) -> Step {
-    Step { name, needs, run }
-}
+const FOR_PROCESS_TESTS: &[&str] = &["build", "clients"];
+const SEARCH: Step = Step {
+    name: "search",
+    needs: &[],
+    work: Work::InParts(search::parts),
+};
 
 /// Cargo builds one thing at a time in one folder: so lints are beside tests that run, not beside their build.
 pub const PLAN: &[Round] = &[
@@ -46,13 +42,14 @@ pub const PLAN: &[Round] = &[
                 step("tidy", &[], tidy_step),
                 step("clients", &[], clients::prepare),
                 step("scripts", &[], super::scripts::lint),
+                step("site", &[], site::render),
             ],
         ],
         is_long: false,
     },
     Round {
         lanes: &[
-            &[step("tests", &["build", "clients"], tests)],
+            &[step("tests", FOR_PROCESS_TESTS, tests)],
             &[
                 step("clippy", &[], clippy),
                 step("docs", &[], docs),
@@ -66,8 +63,8 @@ pub const PLAN: &[Round] = &[
     },
     Round {
         lanes: &[&[
-            step("large-commands", &["build"], large_commands),
-            step("console", &["build"], console),
+            step("large-commands", FOR_PROCESS_TESTS, large_commands),
+            step("console", FOR_PROCESS_TESTS, console),
         ]],
         is_long: false,
     },
@@ -75,8 +72,8 @@ pub const PLAN: &[Round] = &[
         lanes: &[
             &[
                 step("frameworks", &[], frameworks),
-                step("prometheus", &[], prometheus),
-                step("s3", &[], s3),
+                step("prometheus", FOR_PROCESS_TESTS, prometheus),
+                step("s3", FOR_PROCESS_TESTS, s3),
                 step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
                 step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
                 step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
@@ -89,7 +86,12 @@ pub const PLAN: &[Round] = &[
                 step("redis-suite", &[], redis_suite),
             ],
             // The other lane mostly waits.
-            &[step("search", &[], search), step("mutants", &[], mutants)],
+            &[
+                SEARCH,
+                step("mutants", &[], mutants),
+                step("raft", &[], raft),
+                step("collection-costs", &["build"], collection_costs),
+            ],
         ],
         is_long: true,
     },
@@ -132,7 +134,7 @@ fn output_file(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
 }
 
 fn build(root: &Path) -> anyhow::Result<String> {
-    Ok(format!(": {} programs", built(root)?.len()))
+    Ok(format!("{} programs", built(root)?.len()))
 }
 
 /// Builds the tests and the simulator, once for all steps.
@@ -162,11 +164,11 @@ fn tidy_step(root: &Path) -> anyhow::Result<String> {
 }
 
 fn tests(root: &Path) -> anyhow::Result<String> {
-    let count = testing::run(built(root)?, |program| {
-        !matches!(program.kind, Kind::Server | Kind::Simulator)
-    })?;
+    let is_test = |program: &Program| !matches!(program.kind, Kind::Server | Kind::Simulator);
+    let count = testing::run(built(root)?, is_test)?;
     anyhow::ensure!(count.passed > 0, "the build has made no tests");
-    Ok(format!(": {} tests passed, {} ignored", count.passed, count.ignored))
+    let not_run = testing::not_run(built(root)?, is_test);
+    test_notes::conclude(count.passed, &not_run, &format!(", {} ignored", count.ignored))
 }
 
 /// The one process test that needs a Prometheus server.
@@ -203,10 +205,12 @@ fn large_commands(root: &Path) -> anyhow::Result<String> {
 fn process_tests(root: &Path, step: &str, words: &[&str], count_min: usize) -> anyhow::Result<String> {
     let tests = built(root)?.iter().find(|program| program.kind == Kind::ProcessTests);
     let mut tests = tests.context("the build has made no process tests")?.command();
-    cargo_aside(root, step, tests.args(words))?;
+    let notes = output_file(root, &format!("{step}-notes"))?;
+    std::fs::write(&notes, "")?;
+    cargo_aside(root, step, tests.args(words).env(test_notes::VARIABLE, &notes))?;
     let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
     anyhow::ensure!(passed as usize >= count_min, "{words:?} name only {passed} tests");
-    Ok(format!(": {passed} tests passed"))
+    test_notes::conclude(passed, &TestNotes::read(&notes).not_run, "")
 }
 
 fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {
@@ -216,10 +220,9 @@ fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {
     let count = testing::run(all, |program| {
         kinds.contains(&program.kind) && !testing::has_passed(program, all)
     })?;
-    Ok(format!(
-        ": {} tests passed; {unchanged} programs are unchanged since they passed",
-        count.passed
-    ))
+    let not_run = testing::not_run(all, |program| kinds.contains(&program.kind));
+    let more = format!("; {unchanged} programs are unchanged since they passed");
+    test_notes::conclude(count.passed, &not_run, &more)
 }
 
 fn clippy(root: &Path) -> anyhow::Result<String> {
@@ -262,22 +265,20 @@ fn package(root: &Path) -> anyhow::Result<String> {
     super::recipe::follow(root)
 }
 
-/// Licences and sources of the dependencies. cargo-deny takes minutes to build, so it is never installed here.
+/// Licences and sources of the dependencies, and the crates that `deny.toml` bans. It can't be offline: cargo-deny also
+/// reads the crates of other platforms, which no build here has fetched.
 fn deny(root: &Path) -> anyhow::Result<String> {
-    if !packages::is_present("cargo-deny") {
-        return Ok(": not run, cargo-deny is not installed (cargo install cargo-deny --locked)".to_owned());
+    let path = tools::provide(root, [CARGO_DENY].into_iter())?;
+    for words in [
+        "check bans licenses sources",
+        // `torc-migrate` is shipped too. The bans are not for it: it has to read the engine of format 1.
+        "--manifest-path migrate/Cargo.toml check --config deny.toml licenses sources",
+    ] {
+        let mut deny = Command::new("cargo-deny");
+        deny.current_dir(root).env("PATH", &path);
+        deny.args(["--locked", "--log-level", "error"]).args(words.split(' '));
+        cargo_aside(root, "deny", &mut deny)?;
     }
-    let words = [
-        "deny",
-        "--offline",
-        "--log-level",
-        "error",
-        "check",
-        "bans",
-        "licenses",
-        "sources",
-    ];
-    cargo_aside(root, "deny", cargo(root).args(words))?;
     Ok(String::new())
 }
 
@@ -287,31 +288,28 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
     let simulator = simulator.context("the build of the tests has not made `torc-sim`")?;
     let words = ["sweep", "--seeds", &SWEEP_SEEDS.to_string()];
     children::run(simulator.command().args(words), STEP_TIME_MAX)?;
-    Ok(format!(": {SWEEP_SEEDS} seeds"))
+    Ok(format!("{SWEEP_SEEDS} seeds"))
 }
 
-fn search(root: &Path) -> anyhow::Result<String> {
-    simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    for (first, seeds) in [
-        ("1000000000", SEARCH_SEEDS),
-        ("1200000000", SHORT_SEARCH_SEEDS),
-        ("1500000000", SHORT_SEARCH_SEEDS),
-        ("3000000000", SEARCH_SEEDS),
-        ("4500000000", SEARCH_SEEDS),
-        ("6000000000", SEARCH_SEEDS),
-        ("6400000000", SHORT_SEARCH_SEEDS),
-        ("6500000000", SEARCH_SEEDS),
-        ("6700000000", SHORT_SEARCH_SEEDS),
-        ("7000000000", SEARCH_SEEDS),
-        ("7500000000", SHORT_SEARCH_SEEDS),
-    ] {
-        let words = ["--from", first, "--seeds", &seeds.to_string()].map(str::to_owned);
-        simulator::run(root, Job::Sweep, &words, STEP_TIME_MAX)?;
-    }
-    Ok(format!(
-        ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables; \
-         {SHORT_SEARCH_SEEDS} each about machines, tombstone GC, pipelines, flushes and rescues of tables"
-    ))
+/// Raft's long tests: every order of a few events, and many random runs.
+fn raft(root: &Path) -> anyhow::Result<String> {
+    ignored_tests(root, "raft", "--profile fast --package torc-core --lib raft", 2)
+}
+
+/// Commands on collections of a million elements read and write only what they must.
+fn collection_costs(root: &Path) -> anyhow::Result<String> {
+    let words = "--workspace --test it a_command_touches_only_its_paths_among_a_million";
+    ignored_tests(root, "collection-costs", words, 1)
+}
+
+/// Runs the ignored tests that cargo's `words` choose. If they are fewer than `count_min`, one has been renamed.
+fn ignored_tests(root: &Path, step: &str, words: &str, count_min: u32) -> anyhow::Result<String> {
+    let mut tests = cargo(root);
+    tests.args(["test", "--locked"]).args(words.split(' '));
+    cargo_aside(root, step, tests.args(["--", "--ignored"]))?;
+    let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
+    anyhow::ensure!(passed >= count_min, "`{words}` names only {passed} tests");
+    Ok(format!("{passed} tests passed"))
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
@@ -326,8 +324,7 @@ fn redis_suite(root: &Path) -> anyhow::Result<String> {
 fn failing_calls(root: &Path) -> anyhow::Result<String> {
     let (command, package) = ("strace", "strace");
     packages::ensure(&[packages::Program { command, package }])?;
-    let words = ["--test", "store", "--", "--ignored", "any_call_may_fail"];
-    children::run(cargo(root).args(TESTS).args(words), STEP_TIME_MAX).map(|()| String::new())
+    ignored_tests(root, "failing-calls", "--workspace --test store any_call_may_fail", 1)
 }
 
 /// The tests of the program that judges the histories of `cargo xtask chaos`.
@@ -341,7 +338,7 @@ fn upgrade(root: &Path) -> anyhow::Result<String> {
     let (from, to) = (previous_release::build(root)?, crate::server::build_quickly(root)?);
     let programs = [("--torc", from.as_path()), ("--upgrade-to", to.as_path())];
     crate::chaos::check(root, "--secured --keys 5000 --rate 300 --partitions 64", &programs)?;
-    Ok(format!(": from {:.7}", previous_release::COMMIT))
+    Ok(format!("from {:.7}", previous_release::COMMIT))
 }
 
 /// A minute of faults.
@@ -351,10 +348,7 @@ fn chaos(root: &Path, flags: &str) -> anyhow::Result<String> {
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {
-    simulate(root, Job::Mutants, MUTANT_SEEDS)?;
-    Ok(format!(": each caught within {MUTANT_SEEDS} seeds"))
-}
-
-fn simulate(root: &Path, job: Job, seeds: u32) -> anyhow::Result<()> {
-    simulator::run(root, job, &["--seeds".to_owned(), seeds.to_string()], STEP_TIME_MAX)
+    let words = ["--seeds".to_owned(), MUTANT_SEEDS.to_string()];
+    simulator::run(root, Job::Mutants, &words, STEP_TIME_MAX)?;
+    Ok(format!("each caught within {MUTANT_SEEDS} seeds"))
 }

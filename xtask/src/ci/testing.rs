@@ -1,17 +1,23 @@
-//! Runs test programs, and notes beside each one that it has passed.
+//! Runs test programs, and leaves a stamp beside each one that has passed.
 //!
-//! The note holds until cargo makes the program anew, or the binary of its package, which it may start. Tests take
+//! The stamp holds until cargo makes the program anew, or the binary of its package, which it may start. Tests take
 //! other files of the tree with `include_str!`, so cargo knows of them. Only the tests of `xtask` read the tree; they
-//! get no note.
+//! get no stamp.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 
 use super::programs::{Kind, Program};
 use super::steps::STEP_TIME_MAX;
 use super::test_count::TestCount;
+use super::test_notes::{self, TestNotes};
 use crate::children;
+
+/// How often a program is started again after a test has hung. Each hang costs minutes, and many have one cause.
+const RESTARTS_MAX: usize = 3;
 
 /// Process tests whose commands take a second or two of CPU time, and must end within four. They run alone.
 pub const LARGE_COMMANDS: [&str; 2] = [
@@ -40,23 +46,79 @@ pub fn run(all: &[Program], is_chosen: impl Fn(&Program) -> bool) -> anyhow::Res
     Ok(TestCount::read(&output))
 }
 
+/// The tests of the chosen programs that could not run when these were last started, each with its reason.
+pub fn not_run(all: &[Program], is_chosen: impl Fn(&Program) -> bool) -> Vec<String> {
+    let chosen = all.iter().filter(|program| is_chosen(program));
+    chosen
+        .flat_map(|program| TestNotes::read(&notes_file(program)).not_run)
+        .collect()
+}
+
 /// What the tests of one program said, if all passed.
 fn run_one(program: &Program, all: &[Program]) -> anyhow::Result<String> {
+    let version = version(program, all)?;
+    std::fs::write(stamp(program), "")?;
+    std::fs::write(notes_file(program), "")?;
+    let (output, ended) = children::run_and_read(&mut command(program, &[]), STEP_TIME_MAX)?;
+    let hung = TestNotes::read(&notes_file(program)).hung;
+    if !hung.is_empty() {
+        bail!(run_the_rest(program, output, hung)?);
+    }
+    ended.with_context(|| format!("tests failed in {}:\n{}", program.package.display(), panics(&output)))?;
+    if !program.package.ends_with("xtask") {
+        std::fs::write(stamp(program), version)?;
+    }
+    Ok(output)
+}
+
+/// A thread can't be killed, so a test that hangs ends its whole program. This starts the program again without the
+/// tests that passed or hung, and describes all failures. A failed test runs again, since its message was lost.
+fn run_the_rest(program: &Program, mut output: String, mut hung: Vec<String>) -> anyhow::Result<String> {
+    let mut rest = "the remaining tests did not run";
+    for _ in 0..RESTARTS_MAX {
+        let mut done = tests_that_ended(&output, "ok");
+        done.extend(hung.iter().map(String::as_str));
+        output += &children::run_and_read(&mut command(program, &done), STEP_TIME_MAX)?.0;
+        let hung_before = hung.len();
+        hung = TestNotes::read(&notes_file(program)).hung;
+        if hung.len() == hung_before {
+            rest = "the others were run again";
+            break;
+        }
+    }
+    let passed = tests_that_ended(&output, "ok").len();
+    let failed = Vec::from_iter(BTreeSet::from_iter(tests_that_ended(&output, "FAILED")));
+    let (hung, panics) = (hung.join(", "), panics(&output));
+    Ok(format!(
+        "hung: {hung}; {rest}; {passed} passed; failed: {failed:?}\n{panics}"
+    ))
+}
+
+/// The names in the lines `test NAME ... HOW`.
+fn tests_that_ended<'a>(output: &'a str, how: &str) -> Vec<&'a str> {
+    let results = output
+        .lines()
+        .filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "));
+    let names = results.filter(|(_, result)| *result == how).map(|(name, _)| name);
+    names.map(|name| name.trim_end_matches(" - should panic")).collect()
+}
+
+/// Runs the program's tests, except those of exactly these names.
+fn command(program: &Program, skipped: &[&str]) -> Command {
     let mut command = program.command();
+    command.env(test_notes::VARIABLE, notes_file(program)).arg("--exact");
+    command.args(skipped.iter().flat_map(|name| ["--skip", name]));
     if program.kind == Kind::ProcessTests {
         command.args(LARGE_COMMANDS.iter().flat_map(|name| ["--skip", name]));
     } else {
         // More threads than processors would only starve the nodes of the process tests.
         command.env_remove("RUST_TEST_THREADS");
     }
-    let version = version(program, all)?;
-    std::fs::write(note(program), "")?;
-    let (output, ended) = children::run_and_read(&mut command, STEP_TIME_MAX)?;
-    ended.with_context(|| format!("tests failed in {}:\n{}", program.package.display(), panics(&output)))?;
-    if !program.package.ends_with("xtask") {
-        std::fs::write(note(program), version)?;
-    }
-    Ok(output)
+    command
+}
+
+fn notes_file(program: &Program) -> PathBuf {
+    program.path.with_extension("notes")
 }
 
 /// Where and why tests failed, without the logs of their nodes.
@@ -69,10 +131,10 @@ fn panics(output: &str) -> String {
 
 /// True if its last run passed, and it is unchanged since.
 pub fn has_passed(program: &Program, all: &[Program]) -> bool {
-    matches!((std::fs::read_to_string(note(program)), version(program, all)), (Ok(then), Ok(now)) if then == now)
+    matches!((std::fs::read_to_string(stamp(program)), version(program, all)), (Ok(then), Ok(now)) if then == now)
 }
 
-fn note(program: &Program) -> PathBuf {
+fn stamp(program: &Program) -> PathBuf {
     program.path.with_extension("passed")
 }
 
@@ -104,6 +166,34 @@ mod tests {
     }
 
     #[test]
+    fn after_a_hung_test_the_others_still_run_and_one_that_could_not_is_named() -> anyhow::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let script = r#"#!/bin/sh
+            if [ "$*" = "--exact --skip a --skip b" ]; then
+                printf 'not run\td\tit needs root\n' >> "$XTASK_TEST_NOTES"
+                echo 'test d ... ok'
+            else
+                echo 'test a ... ok'
+                printf 'hung\tb\ttoo long\n' >> "$XTASK_TEST_NOTES"
+            fi
+            exit 1"#;
+        // A child writes it. A file that this process has open for writing can't be run while another test forks.
+        let mut write = Command::new("sh");
+        write.args(["-c", r#"printf %s "$0" > tests && chmod +x tests"#, script]);
+        children::said(write.current_dir(folder.path()))?;
+        let all = [Program {
+            kind: Kind::QuickTests,
+            path: folder.path().join("tests"),
+            package: folder.path().into(),
+        }];
+        let error = run(&all, |_| true).expect_err("a test hung").to_string();
+        assert_eq!(error, "hung: b; the others were run again; 2 passed; failed: []\n");
+        assert_eq!(tests_that_ended("test a ... ok\ntest c ... FAILED\n", "FAILED"), ["c"]);
+        assert_eq!(not_run(&all, |_| true), ["d: it needs root"]);
+        Ok(())
+    }
+
+    #[test]
     fn a_program_counts_as_passed_until_it_fails_or_its_binary_changes() -> anyhow::Result<()> {
         let folder = tempfile::tempdir()?;
         let all = [
@@ -119,7 +209,7 @@ mod tests {
         symlink("/usr/bin/true", &all[0].path)?;
         symlink("/usr/bin/false", &all[1].path)?;
         let binary = File::create(&all[2].path)?;
-        std::fs::write(note(&all[1]), version(&all[1], &all)?)?;
+        std::fs::write(stamp(&all[1]), version(&all[1], &all)?)?;
         let passed = || [0, 1].map(|at| has_passed(&all[at], &all));
         assert_eq!(passed(), [false, true]);
         assert!(run(&all, |program| program.kind != Kind::Server).is_err());

@@ -12,8 +12,9 @@ use anyhow::{Context, ensure};
 use clap::builder::PossibleValuesParser;
 
 use super::{BUILD_TIME_MAX, Options, read, stage};
+use crate::base::not_run::NotRun;
+use crate::packages::tools;
 use crate::packages::tools::Tool::{self, Conda, Debian, Exact};
-use crate::packages::tools::{self};
 use crate::{children, previous_release};
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
@@ -59,9 +60,10 @@ pub fn names() -> PossibleValuesParser {
     PossibleValuesParser::new(CHECKS.iter().map(|(name, _)| *name))
 }
 
-/// Checks the artifacts in a folder, and sums up.
+/// Checks the artifacts in a folder, and sums up. If none failed and one could not run, the error is [`NotRun`].
 pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<String> {
     let (mut passed, mut failed, mut not_run) = (Vec::new(), Vec::new(), Vec::new());
+    let mut reasons = String::new();
     for &(name, tools) in CHECKS {
         if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {
             continue;
@@ -80,13 +82,15 @@ pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<S
             Err(error) => {
                 println!("-- {name}: NOT RUN: {error:#}");
                 not_run.push(name);
+                reasons += &format!("\n{name}: {error:#}");
             }
         }
     }
     let groups = [("passed", &passed), ("failed", &failed), ("NOT RUN", &not_run)];
     let groups = groups.iter().filter(|(_, names)| !names.is_empty());
     let summary = Vec::from_iter(groups.map(|(how, names)| format!("{how}: {}", names.join(", ")))).join("; ");
-    ensure!(failed.is_empty() && (not_run.is_empty() || !options.strict), summary);
+    ensure!(failed.is_empty(), summary);
+    ensure!(not_run.is_empty(), NotRun(summary + &reasons));
     Ok(summary)
 }
 

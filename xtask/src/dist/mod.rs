@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
+use crate::base::not_run::{self, NotRun};
 use crate::packages::{self, Program};
 use crate::{children, server};
 
@@ -38,7 +39,7 @@ pub struct Options {
     /// Run only these checks.
     #[arg(long, requires = "check", value_delimiter = ',', value_parser = check::names())]
     only: Vec<String>,
-    /// Fail if a check can't run here.
+    /// Fail if a check can't run here, as it does where the environment variable CI is set.
     #[arg(long, requires = "check")]
     strict: bool,
 }
@@ -75,7 +76,11 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let output = root.join("target/artifacts");
     pack(root, &torc, &migrate, &output)?;
     if options.check {
-        println!("dist: {}", check::run(root, &output, options)?);
+        let must_all_run = options.strict || not_run::is_fatal();
+        match check::run(root, &output, options) {
+            Err(error) if error.is::<NotRun>() && !must_all_run => println!("dist: {error}"),
+            summary => println!("dist: {}", summary?),
+        }
     }
     Ok(())
 }
@@ -85,7 +90,7 @@ pub fn step(root: &Path) -> anyhow::Result<String> {
     let output = root.join("target/ci/artifacts");
     let (torc, migrate) = (server::build(root)?, build_migrate(root, "dev", "debug")?);
     pack(root, &torc, &migrate, &output)?;
-    Ok(format!(": {}", check::run(root, &output, &Options::default())?))
+    check::run(root, &output, &Options::default())
 }
 
 fn build_migrate(root: &Path, profile: &str, folder: &str) -> anyhow::Result<PathBuf> {

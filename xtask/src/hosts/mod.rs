@@ -20,6 +20,7 @@ use anyhow::{Context, bail, ensure};
 use self::capture::{Capture, Traffic};
 use self::clients::{CA, Clients, KEY_MARK, PROFILE, VALUE_MARK};
 use self::network::{Host, NAMESPACES, Network};
+use crate::base::not_run::NotRun;
 use crate::base::retry::patiently;
 use crate::packages::{self, Program};
 use crate::{children, server};
@@ -33,7 +34,7 @@ const ADMIN: &str = "marked-admin-77d2f0";
 const USER: &str = "marked-user-3a6b95";
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct Options {
     /// The `torc` to run; by default this tree's, built as for the tests.
     #[arg(long)]
@@ -46,7 +47,7 @@ pub struct Options {
 /// The hosts' data, logs and captures stay in `target/hosts` until the next run.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     if let Some(why) = obstacle() {
-        bail!("not run, {why}");
+        bail!(NotRun(why.to_owned()));
     }
     let needed = [("tcpdump", "tcpdump"), ("curl", "curl"), ("redis-cli", "redis-tools")];
     packages::ensure(&needed.map(|(command, package)| Program { command, package }))?;
@@ -67,31 +68,16 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 
 /// A step of `cargo xtask ci --all`.
 pub fn step(root: &Path) -> anyhow::Result<String> {
-    run_if_possible(
-        root,
-        &Options {
-            torc: None,
-            machines: false,
-        },
-    )
+    run(root, &Options::default()).map(|()| String::new())
 }
 
 /// The same with `--machines`.
 pub fn machines_step(root: &Path) -> anyhow::Result<String> {
-    run_if_possible(
-        root,
-        &Options {
-            torc: None,
-            machines: true,
-        },
-    )
-}
-
-fn run_if_possible(root: &Path, options: &Options) -> anyhow::Result<String> {
-    match obstacle() {
-        Some(why) => Ok(format!(": not run, {why}")),
-        None => run(root, options).map(|()| String::new()),
-    }
+    let options = Options {
+        torc: None,
+        machines: true,
+    };
+    run(root, &options).map(|()| String::new())
 }
 
 fn obstacle() -> Option<&'static str> {
@@ -101,7 +87,7 @@ fn obstacle() -> Option<&'static str> {
         .args("ip link add name trial type bridge".split(' '));
     if !rustix::process::geteuid().is_root() {
         Some("it needs root")
-    } else if !packages::is_present("ip") {
+    } else if packages::ensure_all(&[("ip", "iproute2")]).is_err() {
         Some("it needs `ip`, of the package iproute2")
     } else if children::said(&mut trial).is_err() {
         Some("this machine or container allows no namespaces with a bridge")

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 
+use crate::base::not_run::NotRun;
 use crate::children;
 
 const INSTALL_TIME_MAX: Duration = Duration::from_secs(600);
@@ -112,7 +113,8 @@ pub fn from_conda_forge(root: &Path, package: &str, wanted: &str) -> anyhow::Res
     let folder = root.join("target/tools").join(package.replace('=', "-"));
     if !folder.join(wanted).exists() {
         if !is_present("micromamba") {
-            bail!("`{wanted}` is missing, and there is no `micromamba` to install conda-forge's {package}");
+            let why = format!("`{wanted}` is missing, and there is no `micromamba` to install conda-forge's {package}");
+            bail!(NotRun(why));
         }
         println!("installing {package}");
         let mut create = Command::new("micromamba");

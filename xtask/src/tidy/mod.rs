@@ -5,7 +5,7 @@
 
 mod circles;
 mod dependencies;
-mod documents;
+pub mod documents;
 mod imports;
 mod layers;
 mod layout;
@@ -117,7 +117,7 @@ pub fn check(tree: &[Source]) -> Vec<Violation> {
 }
 
 /// Reads all files that are, or could next be, under version control.
-fn read_tree(root: &Path) -> anyhow::Result<Vec<Source>> {
+pub fn read_tree(root: &Path) -> anyhow::Result<Vec<Source>> {
     let listing = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
         .current_dir(root)

@@ -1,0 +1,56 @@
+//! The step `search`: a long sweep of each kind of seeds. The simulator lists the kinds, so none can be forgotten here.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+
+use super::plan::Part;
+use crate::simulator::{self, Job};
+
+/// The search shares the processors with other steps, and has the lower priority.
+const KIND_TIME_MAX: Duration = Duration::from_secs(3 * 60 * 60);
+
+#[derive(Debug, PartialEq, Eq)]
+struct SeedKind {
+    name: String,
+    /// How many a long search has.
+    seeds: u64,
+}
+
+pub fn parts(root: &Path) -> anyhow::Result<Vec<Part>> {
+    let part = |line: &str| {
+        let (root, SeedKind { name, seeds }) = (root.to_owned(), parse(line)?);
+        let words = ["--kind", &name, "--seeds", &seeds.to_string()].map(str::to_owned);
+        let run = Box::new(move || {
+            simulator::run(&root, Job::Sweep, &words, KIND_TIME_MAX)?;
+            Ok(format!("{seeds} seeds"))
+        });
+        Ok(Part { name, run })
+    };
+    simulator::kinds(root, KIND_TIME_MAX)?.lines().map(part).collect()
+}
+
+/// A line of `torc-sim kinds`: name, first seed, seeds of a long search and description, with tabs between them.
+fn parse(line: &str) -> anyhow::Result<SeedKind> {
+    let [name, _, seeds, _, ..] = Vec::from_iter(line.split('\t'))[..] else {
+        bail!("`torc-sim kinds` printed a line without four fields: {line}");
+    };
+    Ok(SeedKind {
+        name: name.to_owned(),
+        seeds: seeds.parse().with_context(|| format!("the seeds of `{name}`"))?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_is_no_kind_is_an_error_and_not_left_out() {
+        let kind = parse("moves\t1000000000\t5000\tPartitions move").expect("it is a kind");
+        assert_eq!((kind.name.as_str(), kind.seeds), ("moves", 5_000));
+        assert!(parse("moves 1 2 text").is_err());
+        assert!(parse("moves\t1\tmany\ttext").is_err());
+    }
+}
