@@ -1,5 +1,6 @@
 //! Project tasks, run as `cargo xtask <task>`.
 
+mod base;
 mod bench;
 mod chaos;
 mod children;
@@ -12,10 +13,11 @@ mod fuzz;
 mod hosts;
 mod leader;
 mod packages;
+mod previous_release;
 mod redis_suite;
 mod server;
 mod simulator;
-mod svg;
+mod site;
 mod tidy;
 
 use std::path::{Path, PathBuf};
@@ -44,6 +46,8 @@ enum Task {
     Tidy,
     /// Make the clients ready that process tests use.
     Clients,
+    /// Render the manual, with search, into target/site.
+    Site,
     /// Make the tarball, the Debian package and the container image in target/artifacts.
     Dist(dist::Options),
     /// Compare one node with Redis at the same durability, and measure three nodes.
@@ -84,7 +88,8 @@ fn main() -> ExitCode {
         Task::Ci(options) => ci::run(&root, &options),
         Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
-        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready{clients}")),
+        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready: {clients}")),
+        Task::Site => site::render(&root).map(|remark| println!("site: {remark}")),
         Task::Dist(options) => dist::run(&root, &options),
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),

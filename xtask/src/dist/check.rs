@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::builder::PossibleValuesParser;
 
-use super::tools::Tool::{self, Conda, Debian, Exact};
-use super::{BUILD_TIME_MAX, Options, read, stage, tools};
-use crate::children;
-use crate::ci::previous;
+use super::{BUILD_TIME_MAX, Options, read, stage};
+use crate::base::not_run::NotRun;
+use crate::packages::tools;
+use crate::packages::tools::Tool::{self, Conda, Debian, Exact};
+use crate::{children, previous_release};
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
@@ -59,9 +60,10 @@ pub fn names() -> PossibleValuesParser {
     PossibleValuesParser::new(CHECKS.iter().map(|(name, _)| *name))
 }
 
-/// Checks the artifacts in a folder, and sums up.
+/// Checks the artifacts in a folder, and sums up. If none failed and one could not run, the error is [`NotRun`].
 pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<String> {
     let (mut passed, mut failed, mut not_run) = (Vec::new(), Vec::new(), Vec::new());
+    let mut reasons = String::new();
     for &(name, tools) in CHECKS {
         if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {
             continue;
@@ -80,13 +82,15 @@ pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<S
             Err(error) => {
                 println!("-- {name}: NOT RUN: {error:#}");
                 not_run.push(name);
+                reasons += &format!("\n{name}: {error:#}");
             }
         }
     }
     let groups = [("passed", &passed), ("failed", &failed), ("NOT RUN", &not_run)];
     let groups = groups.iter().filter(|(_, names)| !names.is_empty());
     let summary = Vec::from_iter(groups.map(|(how, names)| format!("{how}: {}", names.join(", ")))).join("; ");
-    ensure!(failed.is_empty() && (not_run.is_empty() || !options.strict), summary);
+    ensure!(failed.is_empty(), summary);
+    ensure!(not_run.is_empty(), NotRun(summary + &reasons));
     Ok(summary)
 }
 
@@ -123,9 +127,9 @@ fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow:
 
 /// Puts the program and the chart of the previous release into a folder.
 fn stage_previous(root: &Path, folder: &Path) -> anyhow::Result<()> {
-    stage::copy(&previous::build(root)?, &folder.join("torc"))?;
+    stage::copy(&previous_release::build(root)?, &folder.join("torc"))?;
     let archive = folder.join("chart.tar");
-    let words = ["archive", previous::COMMIT, "deploy/helm", "--output"];
+    let words = ["archive", previous_release::COMMIT, "deploy/helm", "--output"];
     read(Command::new("git").current_dir(root).args(words).arg(&archive))?;
     read(Command::new("tar").current_dir(folder).arg("-xf").arg(&archive)).map(drop)
 }
