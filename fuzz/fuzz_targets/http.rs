@@ -27,7 +27,7 @@ fuzz_target!(|data: &[u8]| {
         check_credentials(&[b"GET /\nAuthorization: ", scheme.as_bytes(), data, b"\n"].concat());
     }
     check_credentials(data);
-    for rights in [&Rights::Open, &Rights::Anonymous, &Rights::Stranger, &READER] {
+    for rights in [&Rights::Open, &Rights::Anonymous, &Rights::Unauthenticated, &READER] {
         check_request(data, rights);
     }
 });
@@ -50,7 +50,7 @@ fn check_request(data: &[u8], rights: &Rights) {
     let (seals, now) = (Seals::public(), Wall(1_700_000_000_000));
     match route(method, target, &raw.headers, raw.body, &CATALOG, &seals, now, rights) {
         Route::Command(planned) => {
-            assert!(is_admitted && *rights != Rights::Stranger);
+            assert!(is_admitted && *rights != Rights::Unauthenticated);
             if let Command::Batch(batch) = &planned.command {
                 assert!(batch.commands.len() <= BATCH_ITEMS_MAX);
             }
@@ -78,7 +78,7 @@ fn is_for_the_reader(command: &Command) -> bool {
 fn may_ask(rights: &Rights, request: &NodeRequest) -> bool {
     match (rights, request) {
         (Rights::Open, _) | (_, NodeRequest::Healthz | NodeRequest::Readyz) => true,
-        (Rights::Stranger, _) => false,
+        (Rights::Unauthenticated, _) => false,
         (_, NodeRequest::Security(request)) => match **request {
             SecurityRequest::ShowAuthorities => true,
             SecurityRequest::ShowNode => *rights == Rights::Anonymous,

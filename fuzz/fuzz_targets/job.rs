@@ -22,7 +22,7 @@ fuzz_target!(|data: &[u8]| {
     result::<Listing<(Bytes, Bytes)>>(&replies);
     let sent = Job::from_bytes(bytes).and_then(|job| Languages::from(Redis::default()).check(job));
     let mut memory = Memory::new(None);
-    memory.moment.value_bytes_max = 1 << 14;
+    memory.context.value_bytes_max = 1 << 14;
     // The same bytes are also read as lines, whose first byte chooses a command.
     let lines = data.split(|&byte| byte == b'\n').take(64).filter_map(|line| {
         let (&choice, rest) = line.split_first()?;

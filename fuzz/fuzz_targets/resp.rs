@@ -16,7 +16,7 @@ use torc_core::model::command::{Batch, Command, Options};
 use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Connection, HostRequest, Host, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, Host, HostRequest, ServerFacts, Ticket};
 use torc_redis::{RedisReplies, Replies, Reply};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));
@@ -31,7 +31,7 @@ struct Node {
 
 impl Host for Node {
     fn submit(&mut self, ticket: Ticket, command: Command) {
-        assert_ne!(self.identity.rights, Rights::Stranger);
+        assert_ne!(self.identity.rights, Rights::Unauthenticated);
         assert!(self.identity.rights == Rights::Open || !writes(&command));
         self.waiting.push_back((ticket, command));
     }
@@ -67,7 +67,7 @@ impl Host for Node {
 
     fn forget_identity(&mut self) {
         if self.identity.rights != Rights::Open {
-            self.identity.rights = Rights::Stranger;
+            self.identity.rights = Rights::Unauthenticated;
         }
     }
 
@@ -197,6 +197,6 @@ fuzz_target!(|data: &[u8]| {
         // Counts of commands show what had been answered by then.
         let is_counted = stream.windows(4).any(|word| word.eq_ignore_ascii_case(b"info"));
         assert!(is_counted || others.iter().all(|other| *other == whole));
-        answers(&[first, second], false, Rights::Stranger, is_memcached);
+        answers(&[first, second], false, Rights::Unauthenticated, is_memcached);
     }
 });

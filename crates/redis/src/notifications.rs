@@ -58,7 +58,7 @@ fn has(bits: u16, letter: u8) -> bool {
 /// Publishes `keymiss` for each missing key that a command is about to read.
 pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     let (first, last, _) = spec.keys;
-    if !has(tx.moment().events, b'm') || !spec.has(READ) || first == 0 {
+    if !has(tx.context().events, b'm') || !spec.has(READ) || first == 0 {
         return;
     }
     let end = if last < 0 { words.len() } else { last as usize + 1 };
@@ -222,16 +222,16 @@ const GROUP_EVENTS: [&str; 4] = ["xgroup-create", "xgroup-delconsumer", "xgroup-
 
 /// Publishes one event, if `notify-keyspace-events` turns its class on.
 pub(crate) fn publish(tx: &Tx, class: u8, event: &str, key: &[u8]) {
-    let moment = tx.moment();
-    if !has(moment.events, class) {
+    let context = tx.context();
+    if !has(context.events, class) {
         return;
     }
-    for database in (0..u16::BITS).filter(|number| moment.databases >> number & 1 == 1) {
+    for database in (0..u16::BITS).filter(|number| context.databases >> number & 1 == 1) {
         for (letter, space, name, message) in [
             (b'K', "keyspace", key, event.as_bytes()),
             (b'E', "keyevent", event.as_bytes(), key),
         ] {
-            if has(moment.events, letter) {
+            if has(context.events, letter) {
                 let channel = [format!("__{space}@{database}__:").as_bytes(), name].concat();
                 tx.publish(channel.into(), Bytes::copy_from_slice(message));
             }

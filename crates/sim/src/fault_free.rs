@@ -17,9 +17,9 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{BootState, Range, ReplicaState, ScanPage, Scrubbed, StoreOp, StoreReply};
 use torc_core::node::Node;
+use torc_core::protocol::client_registry::Topology;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::Envelope;
-use torc_core::protocol::client_registry::Topology;
 
 /// The number of nodes to which clients send requests. Most clusters have no others.
 pub(crate) const NODES: usize = 3;

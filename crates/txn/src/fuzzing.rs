@@ -24,7 +24,7 @@ use crate::protocol::turns::{QueuePosition, Rank};
 
 pub(crate) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());
-    group.moment.split = Some(Split { salt: 1, slots });
+    group.context.split = Some(Split { salt: 1, slots });
     if slots.first > 0 {
         group.call(&Request::TakeMappedSlots.job());
     }

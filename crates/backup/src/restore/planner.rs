@@ -3,7 +3,7 @@
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{TaskProgress, Task};
+use torc_core::cluster::backups::{Task, TaskProgress};
 use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
 
 use crate::archive::access::Archive;

@@ -26,7 +26,7 @@ enums! {
         6 AddAuthority { 0 authority }
         7 FinishRotation { }
     }
-    Rights { 1 Stranger { } 2 Open { } 3 Anonymous { } 4 Granted { 0 grants } }
+    Rights { 1 Unauthenticated { } 2 Open { } 3 Anonymous { } 4 Granted { 0 grants } }
 }
 
 /// In a key's date: its secret follows. So a key without one has the bytes that nodes without tables read.

@@ -31,7 +31,7 @@ pub enum Credential {
 }
 
 impl Identity {
-    /// A client without a key. It has the rights `Stranger`, `Open` or `Anonymous`.
+    /// A client without a key. It has the rights `Unauthenticated`, `Open` or `Anonymous`.
     #[must_use]
     pub fn keyless(rights: Rights) -> Self {
         Self {

@@ -12,7 +12,7 @@ const SHOWN_CHARS_MAX: usize = TABLE_BUCKET_BYTES_MAX;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Rights {
     /// It has not authenticated.
-    Stranger,
+    Unauthenticated,
     /// It is a client of an unsecured node: everything.
     Open,
     /// It has no key, at a node that allows that: what an unsecured node offers, and nothing that came with users.
@@ -66,7 +66,7 @@ pub enum Denied {
 pub fn allows(rights: &Rights, need: Need<'_>) -> Result<Permit, Denied> {
     let is_met = match (rights, need) {
         (Rights::Open, _) | (_, Need::Nothing) => true,
-        (Rights::Stranger, _) | (Rights::Anonymous, Need::Security) => return Err(Denied::Unauthenticated),
+        (Rights::Unauthenticated, _) | (Rights::Anonymous, Need::Security) => return Err(Denied::Unauthenticated),
         // Otherwise it could announce a false primary, and other clients would take their keys there.
         (_, Need::Publish(channel)) if is_sentinel_channel(channel) => return Err(Denied::SentinelChannel),
         (Rights::Anonymous, _) | (_, Need::Key) => true,

@@ -57,7 +57,7 @@ fn each_grant_meets_these_needs_and_no_others() {
         ('u', Need::Security),
     ];
     for (rights, expected) in [
-        (Rights::Stranger, ""),
+        (Rights::Unauthenticated, ""),
         (Rights::Open, "krwbpsgmau"),
         (Rights::Anonymous, "krwbpsgma"),
         (granted(&[]), "k"),
@@ -94,7 +94,7 @@ fn every_user_hears_sentinel_and_none_speaks_for_it() {
     let channel = b"+switch-master";
     assert!(allows(&granted(&[]), Need::Subscribe(channel)).is_ok());
     assert_eq!(
-        allows(&Rights::Stranger, Need::Subscribe(channel)),
+        allows(&Rights::Unauthenticated, Need::Subscribe(channel)),
         Err(Denied::Unauthenticated)
     );
     for rights in [granted(&["admin"]), granted(&["channels:*"]), Rights::Anonymous] {
@@ -213,7 +213,7 @@ fn a_listing_shows_the_tables_that_a_grant_names() {
         assert_eq!(granted(&[all]).visible_tables(), Some(vec![("", true)]));
     }
     assert_eq!(granted(&["monitor"]).visible_tables(), None);
-    assert_eq!(Rights::Stranger.visible_tables(), Some(Vec::new()));
+    assert_eq!(Rights::Unauthenticated.visible_tables(), Some(Vec::new()));
 }
 
 #[test]

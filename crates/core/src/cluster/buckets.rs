@@ -391,7 +391,7 @@ impl Cluster {
         }
         for (number, name) in databases {
             if number >= DATABASES_MAX {
-                return Err(Refusal::Unsound);
+                return Err(Refusal::Invalid);
             }
             if self.bucket_named(&name).is_none() {
                 return Err(Refusal::Unknown);

@@ -229,5 +229,5 @@ pub enum Refusal {
     Access(#[from] access::Refusal),
     /// The command names too many or too few of something, or one thing twice.
     #[error("the command is not a sound one")]
-    Unsound,
+    Invalid,
 }

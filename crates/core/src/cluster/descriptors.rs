@@ -84,7 +84,7 @@ impl Cluster {
         };
         let is_once = |member_id: &MemberId| voters.iter().filter(|other| other.node == member_id.node).count() == 1;
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
-            return Err(Refusal::Unsound);
+            return Err(Refusal::Invalid);
         }
         let place = self.place_of_group(group).ok_or(Refusal::Unknown)?;
         let part = self.part(place).ok_or(Refusal::Unknown)?;

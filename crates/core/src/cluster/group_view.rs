@@ -64,7 +64,7 @@ impl GroupView {
 
     /// True if this node has all records and a vote.
     #[must_use]
-    pub fn is_sound_here(&self) -> bool {
+    pub fn is_healthy_here(&self) -> bool {
         self.copy.is_some_and(|copy| copy.is_caught_up && copy.is_voter)
     }
 }

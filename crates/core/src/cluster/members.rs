@@ -129,7 +129,7 @@ impl Cluster {
         match self.named(&member.name) {
             Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => Arrival::Known(id),
             Some(_) => Arrival::Refused(Refusal::NameTaken),
-            None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => Arrival::Refused(Refusal::Unsound),
+            None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => Arrival::Refused(Refusal::Invalid),
             None => Arrival::New(Command::Join(NodeId(self.last_node + 1), self.readable(member.clone()))),
         }
     }
@@ -159,7 +159,7 @@ impl Cluster {
 
     fn check(&self, member: &Member) -> Result<(), Refusal> {
         if !member.is_valid() {
-            Err(Refusal::Unsound)
+            Err(Refusal::Invalid)
         } else if self.features & !member.features != 0 {
             Err(Refusal::TooOld)
         } else {
@@ -172,7 +172,7 @@ impl Cluster {
         let known = self.members.get(&id).ok_or(Refusal::Unknown)?;
         let is_same = !known.is_gone && known.name == member.name && known.dc == member.dc && known.rack == member.rack;
         if !is_same {
-            return Err(Refusal::Unsound);
+            return Err(Refusal::Invalid);
         }
         if known.machine() != member.machine() && !active(Mutant::MachineUnplanned) {
             self.want_plan();

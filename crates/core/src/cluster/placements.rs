@@ -81,7 +81,7 @@ impl Cluster {
         all.dedup();
         let is_valid = !replicas.is_empty() && replicas.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
         if !is_valid || all.len() < count {
-            return Err(Refusal::Unsound);
+            return Err(Refusal::Invalid);
         }
         let is_member = |node: &NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         if all.iter().all(is_member) {
@@ -93,7 +93,7 @@ impl Cluster {
 
     pub(super) fn place(&mut self, index: u64, wanted: Wanted, replicas: Vec<Copies>) -> Result<PlacementId, Refusal> {
         if replicas.len() != usize::from(self.partitions) {
-            return Err(Refusal::Unsound);
+            return Err(Refusal::Invalid);
         }
         replicas.iter().try_for_each(|copies| self.check_copies(copies))?;
         let part = |copies: Copies| Part {
@@ -140,7 +140,7 @@ impl Cluster {
         let results = steps
             .into_iter()
             .map(|(place, expected, step)| self.step(index, place, expected, step));
-        results.fold(Err(Refusal::Unsound), Result::or).map(|()| Answer::Done)
+        results.fold(Err(Refusal::Invalid), Result::or).map(|()| Answer::Done)
     }
 
     fn step(&mut self, index: u64, place: PartId, expected: u64, step: Step) -> Result<(), Refusal> {

@@ -71,7 +71,7 @@ pub enum PlannerTask {
 
 impl Planner {
     /// What is to be done now. Call it several times a second, but not while one of its tasks is being worked on.
-    pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
+    pub fn check(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
         self.note(now, cluster, liveness);
         if let Some(command) = self.reassign_split(now, cluster, liveness) {
             return Some(PlannerTask::Propose(command));

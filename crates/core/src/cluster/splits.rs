@@ -150,7 +150,7 @@ impl Cluster {
         let is_busy =
             (self.groups_of(parent.bucket)).any(|(_, child)| !child.is_serving && parent.slots.covers(child.slots));
         if first <= parent.slots.first || parent.slots.end <= first || self.slot_groups.len() >= GROUPS_MAX.into() {
-            return Err(Refusal::Unsound);
+            return Err(Refusal::Invalid);
         } else if is_busy || !self.has_room_for_split(parent.bucket) {
             return Err(Refusal::Stale);
         }
@@ -266,7 +266,7 @@ impl Cluster {
                 .buckets
                 .get(&group.bucket)
                 .is_some_and(|(bucket, _)| bucket.groups > 0);
-            is_split && id.bucket().is_some() && group.slots.is_sound() && group.partition.0 < self.partitions
+            is_split && id.bucket().is_some() && group.slots.is_valid() && group.partition.0 < self.partitions
         };
         let is_shared_out = |bucket: &Bucket| {
             let serving = self.groups_of(bucket.id).filter(|(_, group)| group.is_serving);
@@ -362,12 +362,12 @@ mod tests {
         let (mut cluster, bucket) = created(3, features::ALL, 1).unwrap();
         let group = GroupId::of(bucket);
         let order = |first| Command::Split { group, first };
-        assert_eq!(apply(&mut cluster, order(0)), Err(Refusal::Unsound));
+        assert_eq!(apply(&mut cluster, order(0)), Err(Refusal::Invalid));
         assert_eq!(apply(&mut cluster, order(100)), Ok(Answer::Done));
         assert_eq!(apply(&mut cluster, order(50)), Err(Refusal::Stale));
         assert_eq!(Vec::from_iter(cluster.splits()), [(group, GroupId(5), 100)]);
         apply(&mut cluster, Command::SplitDone(GroupId(5))).unwrap();
-        assert_eq!(apply(&mut cluster, order(100)), Err(Refusal::Unsound));
+        assert_eq!(apply(&mut cluster, order(100)), Err(Refusal::Invalid));
         let bytes = cluster.to_bytes();
         let child = cluster.slot_groups[&GroupId(5)].partition.0 as u8;
         let map = [
@@ -416,9 +416,9 @@ mod tests {
             away: away.iter().copied().collect(),
             ..LivenessView::default()
         };
-        assert!(planner.look(Time(0), &cluster, &liveness).is_none());
+        assert!(planner.check(Time(0), &cluster, &liveness).is_none());
         planner
-            .look(Time(0).plus_ms(ms), &cluster, &liveness)
+            .check(Time(0).plus_ms(ms), &cluster, &liveness)
             .and_then(PlannerTask::work)
     }
 

@@ -2,7 +2,7 @@
 //! as the time, a random seed, limits and enabled features.
 
 use torc_txn::slots::SlotRange;
-use torc_txn::{Asker, Database, JobLimits, Languages, JobContext, Split};
+use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -55,7 +55,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         databases,
         time_ms: 0,
         wall_ms: site.agreed_wall().0,
-        is_wall_unsound: !site.is_clock_healthy(),
+        is_wall_clock_skewed: !site.is_clock_healthy(),
         seed: site.random.next_u64(),
         revision_min: 0,
         value_bytes_max: bucket.value_bytes_max,

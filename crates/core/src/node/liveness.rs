@@ -114,7 +114,7 @@ impl Node {
 
     /// What this node sees of the members.
     #[must_use]
-    pub fn survey(&self) -> LivenessView {
+    pub fn liveness_view(&self) -> LivenessView {
         let mut view = LivenessView {
             voters: self.group.voters().collect(),
             missing_voters: self.group.voters().filter(|id| !self.is_reachable(*id)).collect(),

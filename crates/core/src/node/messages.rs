@@ -57,7 +57,7 @@ impl Node {
         self.gossip.on_direct(from, self.site.now.time);
         if message.is_for_introduced() && !self.site.peers.is_introduced(from) {
             if let Some(op) = message.awaited_op() {
-                self.site.refuse(from, op, message.attempt(), Refusal::Stranger);
+                self.site.refuse(from, op, message.attempt(), Refusal::NotIntroduced);
             }
             return;
         }
@@ -243,7 +243,7 @@ impl Node {
             return;
         }
         if !self.site.peers.is_introduced(from) {
-            self.site.refuse(from, Some(forward.op), 0, Refusal::Stranger);
+            self.site.refuse(from, Some(forward.op), 0, Refusal::NotIntroduced);
             return;
         }
         if self.is_leaving {

@@ -216,8 +216,8 @@ impl Node {
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
             Input::Presence(changes) => self.on_own_registry_changes(changes),
             Input::Withdraw => self.withdraw(),
-            Input::LookAtClients => self.check_clients_now(),
-            Input::LookAtGroups => self.consistent.poll_statuses(&mut self.site),
+            Input::CheckClients => self.check_clients_now(),
+            Input::PollGroups => self.consistent.poll_statuses(&mut self.site),
             Input::Tick => self.on_tick(None),
         }
         self.leave(None, out);

@@ -233,7 +233,7 @@ impl Node {
     }
 
     /// Plans the rescue of a group that has lost its majority, from the statuses that its nodes reported after
-    /// `Input::LookAtGroups`.
+    /// `Input::PollGroups`.
     ///
     /// # Errors
     /// Why the group is not rescued.
@@ -293,7 +293,7 @@ impl Node {
     /// The factor by which this node lengthens its failure detector's timeouts, because it may be slow itself. Normally
     /// it is 1.
     #[must_use]
-    pub fn patience(&self) -> f64 {
+    pub fn timeout_factor(&self) -> f64 {
         self.gossip.timeout_factor()
     }
 
@@ -317,7 +317,7 @@ impl Node {
 
     /// False while this node's clock is too far off its peers': it neither stamps nor lets keys expire.
     #[must_use]
-    pub fn is_clock_sound(&self) -> bool {
+    pub fn is_clock_healthy(&self) -> bool {
         self.site.is_clock_healthy()
     }
 

@@ -75,9 +75,9 @@ pub enum Input {
     /// The node is about to stop, and is to be the primary no longer.
     Withdraw,
     /// Somebody is about to hear that the node is ready, and must then find a primary.
-    LookAtClients,
+    CheckClients,
     /// An operator wants to see the groups of consistent buckets: their nodes are asked.
-    LookAtGroups,
+    PollGroups,
     /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.
     Leave,
     /// Time has passed `next_deadline`.

@@ -377,7 +377,7 @@ pub enum Refusal {
     /// The receiver's disk is full.
     DiskFull,
     /// The receiver does not know yet whether the sender's disk is the one that it had.
-    Stranger,
+    NotIntroduced,
 }
 
 /// A node's first message after a start.

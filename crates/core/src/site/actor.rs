@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn an_actor_epoch_is_settled_once_no_earlier_one_can_go_on() {
+    fn an_actor_epoch_is_settled_once_no_earlier_one_can_advance() {
         let mut stamper = stamper();
         assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(7)));
         stamper.await_resumption();

@@ -34,7 +34,7 @@ fn moving(mut cluster: Cluster) -> Cluster {
 
 /// As the target has it, and as its peer does.
 fn seconds_left(cluster: &Cluster) -> [Option<u64>; 2] {
-    let heard = cluster.nodes[&PEER].survey().usage[&TARGET];
+    let heard = cluster.nodes[&PEER].liveness_view().usage[&TARGET];
     let own = cluster.nodes[&TARGET].backlog(Work::Transfers);
     [own.seconds_left, heard.transfers_seconds_left]
 }

@@ -163,10 +163,10 @@ fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
     cluster.cut(one);
     cluster.cut(other);
     cluster.run_for_ms(120_000);
-    assert!(!cluster.nodes[&off].is_clock_sound());
+    assert!(!cluster.nodes[&off].is_clock_healthy());
     cluster.clocks_off.clear();
     cluster.run_for_ms(1_000);
-    assert!(cluster.nodes[&off].is_clock_sound(), "it was set right");
+    assert!(cluster.nodes[&off].is_clock_healthy(), "it was set right");
 }
 
 /// Half against half proves nothing. Those that are left must not refuse writes for as long as the others are away.
@@ -177,10 +177,10 @@ fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
         let (slow, sound) = (cluster.names[..half].to_vec(), cluster.names[half]);
         cluster.clocks_off.extend(slow.iter().map(|node| (*node, -HOUR_MS)));
         cluster.run_for_ms(60_000);
-        assert!(!cluster.nodes[&sound].is_clock_sound());
+        assert!(!cluster.nodes[&sound].is_clock_healthy());
         slow.into_iter().for_each(|node| cluster.cut(node));
         cluster.run_for_ms(60_000);
-        assert!(cluster.nodes[&sound].is_clock_sound(), "{half} against {half}");
+        assert!(cluster.nodes[&sound].is_clock_healthy(), "{half} against {half}");
     }
 }
 
@@ -210,7 +210,7 @@ fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     cluster.cut(dead);
     cluster.run_for_ms(120_000);
     assert_eq!(
-        [sound, slow].map(|node| cluster.nodes[&node].is_clock_sound()),
+        [sound, slow].map(|node| cluster.nodes[&node].is_clock_healthy()),
         [true, false]
     );
     context_of(cluster.ask(slow, put_for_ten_minutes()));

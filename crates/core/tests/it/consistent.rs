@@ -100,7 +100,7 @@ impl Cluster {
     /// Rescues the bucket, and returns the node whose replica survives.
     fn rescue(&mut self, at: NodeId) -> NodeId {
         self.run_for_ms(10_000);
-        self.step(at, Input::LookAtGroups);
+        self.step(at, Input::PollGroups);
         self.deliver();
         assert_eq!(self.view(at).leader, None, "nobody serves");
         let rescue = self.nodes[&at]
@@ -213,7 +213,7 @@ fn a_survivor_goes_on_only_after_a_rescue_and_its_tokens_pass_those_that_it_miss
     cluster.bring_back(survivor);
     cluster.run_until(|cluster| cluster.nodes[&survivor].rescue_plan().is_ok());
     let rescue = |cluster: &mut Cluster| {
-        cluster.step(survivor, Input::LookAtGroups);
+        cluster.step(survivor, Input::PollGroups);
         cluster.nodes[&survivor].bucket_rescue(GroupId::of(STRONG))
     };
     assert!(matches!(rescue(&mut cluster), Err(NoRescue::Unheard(_))));

@@ -277,7 +277,7 @@ pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> 
 /// Delivers the entries that lie within the group, and submits a transaction for the rest. Returns true if more is due
 /// at once.
 pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
-    let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.moment().time_ms);
+    let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.context().time_ms);
     let is_searching = search(bucket, &queues).await;
     if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
         return is_searching;
@@ -333,7 +333,7 @@ pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
 
 /// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left; true if there is more.
 async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
-    let now_ms = bucket.tx.moment().time_ms;
+    let now_ms = bucket.tx.context().time_ms;
     let (knows_indexes, next) = {
         let queues = &mut *queues.borrow_mut();
         let next = queues

@@ -137,7 +137,12 @@ impl Command for BatchGet {
         }
         // The stored bytes need a limit too: an item of many small values is longer in its stored form than as DynamoDB
         // counts it.
-        let stored_max = bucket.tx.moment().limits.replies_bytes.saturating_sub(JOB_MARGIN_BYTES);
+        let stored_max = bucket
+            .tx
+            .context()
+            .limits
+            .replies_bytes
+            .saturating_sub(JOB_MARGIN_BYTES);
         let (mut bytes, mut stored, mut is_full) = (0, 0, false);
         let (mut responses, mut unprocessed, mut usage) = (Reply::new(), Reply::new(), Usage::default());
         for (part, names) in self.parts.iter().zip(&names) {

@@ -130,7 +130,7 @@ impl BatchWrite {
     /// Applies the writes that fit, and at least one. The reply still lacks `UnprocessedItems`, which [`Self::reply`]
     /// adds.
     pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Applied> {
-        let (writes, moment) = (self.check(bucket).await?, bucket.tx.moment());
+        let (writes, context) = (self.check(bucket).await?, bucket.tx.context());
         if writes.iter().all(|write| write.request.is_put) {
             bucket.check_space()?;
         }
@@ -141,7 +141,7 @@ impl BatchWrite {
         let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
         for (position, write) in writes.iter().enumerate() {
             let WriteRequest { is_put, attributes } = write.request;
-            if (moment.is_full && *is_put) || !(is_first || bucket.check_work().is_ok()) {
+            if (context.is_full && *is_put) || !(is_first || bucket.check_work().is_ok()) {
                 unprocessed.0 |= 1 << position;
                 continue;
             }
@@ -162,7 +162,7 @@ impl BatchWrite {
                 written + bucket.tx.weight_of(change.bytes()),
                 echoed - echo_bytes(write),
             );
-            let fits = with_it <= moment.limits.writes_bytes && with_it + without_it <= moment.limits.done_bytes;
+            let fits = with_it <= context.limits.writes_bytes && with_it + without_it <= context.limits.done_bytes;
             if !(fits || is_first) {
                 unprocessed.0 |= 1 << position;
                 continue;

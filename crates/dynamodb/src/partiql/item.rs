@@ -145,7 +145,11 @@ pub(super) async fn hash_prefix(bucket: &Bucket, statement: Option<&Statement>) 
 }
 
 /// Adds what a statement touches to the plan, for [`Command::plan`](crate::command::Command::plan).
-pub(super) async fn plan(bucket: &Bucket, statement: &Statement, plan: &mut torc_txn::groups::AccessPlan) -> Option<()> {
+pub(super) async fn plan(
+    bucket: &Bucket,
+    statement: &Statement,
+    plan: &mut torc_txn::groups::AccessPlan,
+) -> Option<()> {
     bucket.spend(statement.work_ns()).await;
     let table = bucket.table(&statement.table).await.ok()?;
     let Some(select) = statement.select() else {

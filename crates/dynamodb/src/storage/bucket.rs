@@ -90,7 +90,7 @@ impl Bucket {
 
     /// Fails if the disk is nearly full. Operations that add data call this first.
     pub(crate) fn check_space(&self) -> Result<()> {
-        if self.tx.moment().is_full {
+        if self.tx.context().is_full {
             Err(messages::disk_full())
         } else {
             Ok(())

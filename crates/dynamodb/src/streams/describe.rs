@@ -118,7 +118,7 @@ impl Command for DescribeStream {
         let forks = bucket.tx.forks(None).await?;
         for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
             let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
-            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.moment().wall_ms);
+            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.context().wall_ms);
             if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
             } else if shards.len() >= self.limit.into() {

@@ -33,14 +33,14 @@ impl StreamView {
 pub(crate) async fn enable(bucket: &Bucket, table: &mut Table, view: StreamView, region: &str) -> Result<()> {
     if table.stream_topic().is_some() {
         return Err(messages::already_enabled(&table.name));
-    } else if bucket.tx.moment().lacks_feed {
+    } else if bucket.tx.context().lacks_feed {
         return Err(messages::not_upgraded());
     }
     let id_at = |ms: u64| StreamId {
         table: table.name.clone(),
         label: label(ms),
     };
-    let mut created_ms = bucket.tx.moment().wall_ms;
+    let mut created_ms = bucket.tx.context().wall_ms;
     while bucket.tx.get(&id_at(created_ms).name()).await.is_some() {
         created_ms += 1;
     }
@@ -74,7 +74,7 @@ pub(crate) async fn disable(bucket: &Bucket, table: &mut Table) -> Result<()> {
     bucket.tx.close_topic(Topic(topic)).await?;
     // A damaged description must not keep a table from being deleted.
     if let Ok(KeptStream { stream, .. }) = Stream::find(bucket, &id).await {
-        let (ended, ended_ms) = (Some(bucket.tx.last_revision()), Some(bucket.tx.moment().wall_ms));
+        let (ended, ended_ms) = (Some(bucket.tx.last_revision()), Some(bucket.tx.context().wall_ms));
         Stream {
             ended,
             ended_ms,

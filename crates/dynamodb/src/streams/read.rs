@@ -147,7 +147,7 @@ impl Command for GetShardIterator {
         let OpenedShard { stream, shard, end, .. } =
             OpenedShard::find(bucket, &self.stream, &self.shard, after).await?;
         let after = after.or((self.start == Start::Latest).then(|| end.unwrap_or(bucket.tx.last_revision())));
-        let iterator = ShardIterator::text(&stream, shard, after.unwrap_or(0), bucket.tx.moment().wall_ms);
+        let iterator = ShardIterator::text(&stream, shard, after.unwrap_or(0), bucket.tx.context().wall_ms);
         Ok(Reply::new().with("ShardIterator", iterator))
     }
 }
@@ -166,7 +166,7 @@ impl Command for GetRecords {
     }
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
-        let (iterator, now_ms) = (&self.iterator, bucket.tx.moment().wall_ms);
+        let (iterator, now_ms) = (&self.iterator, bucket.tx.context().wall_ms);
         iterator.check_age(now_ms)?;
         let after = Some(iterator.after).filter(|after| *after > 0);
         let open = OpenedShard::find(bucket, &iterator.stream, &iterator.shard, after).await?;

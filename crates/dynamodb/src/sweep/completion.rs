@@ -63,7 +63,7 @@ impl Command for CompletionReport {
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let progress = bucket.tx.get(&self.task.name()).await;
         let progress = progress.and_then(|record| serde_json::from_slice::<TaskProgress>(&record).ok());
-        if progress.is_none_or(|progress| progress.id != self.id) || !self.slots.is_sound() {
+        if progress.is_none_or(|progress| progress.id != self.id) || !self.slots.is_valid() {
             return Ok(Reply::new());
         }
         let name = self.task.name_in(names::COMPLETIONS);

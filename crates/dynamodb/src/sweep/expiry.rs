@@ -21,16 +21,16 @@ const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
 
 /// Deletes a bounded number of expired items. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket) -> bool {
-    let (schedule, moment) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.moment());
-    schedule.borrow_mut().recover(moment.time_ms);
+    let (schedule, context) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.context());
+    schedule.borrow_mut().recover(context.time_ms);
     let is_searching = search(bucket, &schedule).await;
-    if moment.is_wall_unsound {
+    if context.is_wall_clock_skewed {
         return is_searching;
     }
     let mut turn = Turn {
         bucket,
         schedule: &schedule,
-        now: moment.wall_ms / 1_000,
+        now: context.wall_ms / 1_000,
         records_left: TURN_ITEMS + std::mem::take(&mut schedule.borrow_mut().added),
         bytes: 0,
         tables: BTreeMap::new(),
@@ -49,7 +49,7 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
         }
     }
     let swept = u64::from(records_max - turn.records_left);
-    let lag_ms = schedule.borrow_mut().lag_ms(&moment);
+    let lag_ms = schedule.borrow_mut().lag_ms(&context);
     match lag_ms {
         Some(lag_ms) => bucket.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
         None => bucket.tx.note_swept(TimeIndex::OfLanguage, swept, None),
@@ -77,7 +77,7 @@ impl Turn<'_> {
         let start = ttl::record_name(slot, second, &item);
         if !self.bucket.tx.may_clean(&start) {
             if self.bucket.tx.slots().contains(slot.0) {
-                let until_ms = self.bucket.tx.moment().time_ms + RETRY_MS;
+                let until_ms = self.bucket.tx.context().time_ms + RETRY_MS;
                 self.schedule.borrow_mut().postpone(slot, second, until_ms);
             }
             return None;
@@ -95,7 +95,7 @@ impl Turn<'_> {
             if self.expire(second, &name.slice_ref(item)).await.is_ok() {
                 self.bucket.tx.delete(name);
             } else {
-                let until_ms = self.bucket.tx.moment().time_ms + REPAIR_MS;
+                let until_ms = self.bucket.tx.context().time_ms + REPAIR_MS;
                 self.schedule.borrow_mut().postpone(slot, second, until_ms);
             }
         }

@@ -19,23 +19,23 @@ const REPORT_MS_MAX: u64 = 10_000;
 
 /// Works on the next task that is due. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> bool {
-    let (schedule, moment) = (bucket.tx.memo::<RefCell<TaskSchedule>>(), bucket.tx.moment());
+    let (schedule, context) = (bucket.tx.memo::<RefCell<TaskSchedule>>(), bucket.tx.context());
     let is_searching = search(bucket, &schedule).await;
-    let Some((task, delay)) = schedule.borrow().next(&moment) else {
+    let Some((task, delay)) = schedule.borrow().next(&context) else {
         return is_searching;
     };
-    let due_ms = moment.time_ms + RETRY_MS;
+    let due_ms = context.time_ms + RETRY_MS;
     schedule.borrow_mut().last = Some(task);
     schedule.borrow_mut().tasks.insert(task, Delay { due_ms, ..delay });
-    let since_ms = delay.damaged_since_ms.unwrap_or(moment.time_ms);
-    let outcome = work(bucket, task, moment.time_ms >= since_ms + REPAIR_MS, submit).await;
+    let since_ms = delay.damaged_since_ms.unwrap_or(context.time_ms);
+    let outcome = work(bucket, task, context.time_ms >= since_ms + REPAIR_MS, submit).await;
     bucket.tx.settle();
     let mut schedule = schedule.borrow_mut();
     let next = match outcome {
         StepOutcome::Done => None,
         StepOutcome::More(_) => Some(Delay::default()),
         StepOutcome::Waits => Some(Delay {
-            due_ms: moment.time_ms + 1,
+            due_ms: context.time_ms + 1,
             ..delay
         }),
         StepOutcome::Damaged(_) => Some(Delay {
@@ -46,7 +46,7 @@ pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> 
         StepOutcome::Reported => {
             let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
             Some(Delay {
-                due_ms: moment.time_ms + report_ms,
+                due_ms: context.time_ms + report_ms,
                 report_ms,
                 ..delay
             })
@@ -54,12 +54,12 @@ pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> 
     };
     schedule.tasks.remove(&task);
     schedule.tasks.extend(next.map(|next| (task, next)));
-    is_searching || schedule.next(&moment).is_some()
+    is_searching || schedule.next(&context).is_some()
 }
 
 /// Reads a page of the tasks that earlier leaders have left; true if there are more.
 async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
-    let (now_ms, from) = (bucket.tx.moment().time_ms, schedule.borrow().search_from.clone());
+    let (now_ms, from) = (bucket.tx.context().time_ms, schedule.borrow().search_from.clone());
     if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
         return false;
     }

@@ -178,11 +178,12 @@ impl BackgroundTask {
 impl TaskSchedule {
     /// The next task that is due, in round-robin order. All but deletions add data, so they wait while the disk is
     /// full.
-    pub(super) fn next(&self, moment: &JobContext) -> Option<(BackgroundTask, Delay)> {
+    pub(super) fn next(&self, context: &JobContext) -> Option<(BackgroundTask, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut in_turn = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
-        let found = in_turn
-            .find(|(task, delay)| delay.due_ms <= moment.time_ms && (task.kind == TaskKind::Clear || !moment.is_full));
+        let found = in_turn.find(|(task, delay)| {
+            delay.due_ms <= context.time_ms && (task.kind == TaskKind::Clear || !context.is_full)
+        });
         found.map(|(task, delay)| (*task, *delay))
     }
 }

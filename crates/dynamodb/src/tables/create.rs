@@ -171,7 +171,7 @@ fn check_all_used(request: &Json<'_>, definitions: &Definitions) -> Result<()> {
 
 impl CreateTable {
     fn settings(&self, bucket: &Bucket) -> Result<Settings> {
-        let now_ms = bucket.tx.moment().wall_ms;
+        let now_ms = bucket.tx.context().wall_ms;
         let mut settings = Settings {
             region: self.region.clone(),
             id: uuid(bucket.tx.random(), bucket.tx.random()),

@@ -100,7 +100,7 @@ impl Command for Describe {
             }
             Aspect::Tags { .. } => settings.tags.describe(),
             Aspect::Policy { arn } => policy::describe(settings.policy.as_ref(), arn)?,
-            Aspect::Backups => describe_backups(settings.recovery, bucket.tx.moment().wall_ms),
+            Aspect::Backups => describe_backups(settings.recovery, bucket.tx.context().wall_ms),
             Aspect::Insights { index: Some(index) } if table.index(index).is_none() => {
                 return Err(messages::no_index(&table.name, index));
             }

@@ -23,7 +23,7 @@ impl<'a> Description<'a> {
             table,
             settings,
             counts,
-            now_ms: bucket.tx.moment().wall_ms,
+            now_ms: bucket.tx.context().wall_ms,
             changed: None,
         }
     }

@@ -222,7 +222,7 @@ impl Command for UpdateWithStream {
 
 impl UpdateTable {
     async fn update(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
-        let (mut table, now_ms) = (existing(bucket, &self.table).await?, bucket.tx.moment().wall_ms);
+        let (mut table, now_ms) = (existing(bucket, &self.table).await?, bucket.tx.context().wall_ms);
         let mut settings = Settings::read(bucket, &table).await?;
         match (view, self.disables_stream) {
             (Some(view), _) => streams::enable(bucket, &mut table, view, &settings.region).await?,

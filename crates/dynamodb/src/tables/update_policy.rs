@@ -67,7 +67,7 @@ impl Command for UpdatePolicy {
         }
         settings.policy = self.text.as_ref().map(|text| match &old {
             Some(old) if old.text == *text => old.clone(),
-            old => Policy::new(text, old.as_ref(), bucket.tx.moment().wall_ms),
+            old => Policy::new(text, old.as_ref(), bucket.tx.context().wall_ms),
         });
         settings.write(bucket, &table)?;
         let new = settings.policy.map(|new| new.revision.to_string());

@@ -73,7 +73,7 @@ impl ExpirySchedule {
 
     /// For how long the oldest due record has waited. An item may be written with a date that is long past, so the lag
     /// is capped at the time for which the sweep has been behind.
-    pub(crate) fn lag_ms(&mut self, moment: &JobContext) -> Option<u64> {
+    pub(crate) fn lag_ms(&mut self, context: &JobContext) -> Option<u64> {
         let seconds = self
             .queue
             .first()
@@ -81,10 +81,10 @@ impl ExpirySchedule {
             .into_iter()
             .chain(self.postponed.values());
         let first = seconds.min().map(|second| second.saturating_mul(1_000));
-        let since_ms = self.behind_since_ms.take().unwrap_or(moment.time_ms);
-        let lag_ms = moment.wall_ms.checked_sub(first?)?;
+        let since_ms = self.behind_since_ms.take().unwrap_or(context.time_ms);
+        let lag_ms = context.wall_ms.checked_sub(first?)?;
         self.behind_since_ms = Some(since_ms);
-        Some(lag_ms.min(moment.time_ms.saturating_sub(since_ms)))
+        Some(lag_ms.min(context.time_ms.saturating_sub(since_ms)))
     }
 
     pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, ExpiryCursor)> {
@@ -121,7 +121,7 @@ pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
 
 /// Searches for each slot's first record among those that earlier leaders have left. Returns true if there may be more.
 pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> bool {
-    let now_ms = bucket.tx.moment().time_ms;
+    let now_ms = bucket.tx.context().time_ms;
     for _ in 0..SEARCH_PAGES {
         if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
             return false;

@@ -304,7 +304,7 @@ fn only_a_table_with_a_local_index_has_collection_metrics() {
 fn a_full_disk_refuses_what_adds_data_and_takes_deletions() {
     let mut db = db();
     put(&mut db, sized("a", 10));
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     let (put, named) = (
         json!({"TableName": "plain", "Item": key("b")}),
         json!({"TableName": "plain", "Key": key("a")}),

@@ -127,7 +127,7 @@ fn writes_whose_entries_fit_no_job_are_unprocessed_until_they_are_sent_again() {
 fn on_a_full_disk_a_batch_deletes_and_leaves_its_puts_unprocessed() {
     let mut db = db();
     put(&mut db, key("old"));
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     let writes = json!({"plain": [putting(key("a")), deleting("old")]});
     let left = db.ok("BatchWriteItem", json!({"RequestItems": writes}))["UnprocessedItems"].take();
     assert_eq!(left, json!({"plain": [putting(key("a"))]}));

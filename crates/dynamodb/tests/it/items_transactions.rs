@@ -128,7 +128,7 @@ fn a_transaction_reads_4_mib_at_most() {
 fn a_full_disk_refuses_a_transaction_instead_of_cancelling_it() {
     let mut db = db();
     put(&mut db, key("old"));
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     let delete = json!({"Delete": {"TableName": "plain", "Key": key("old")}});
     let both = json!({"TransactItems": [delete, putting(key("a"))]});
     assert_eq!(db.send("TransactWriteItems", &both, &CALLER).0, 503);

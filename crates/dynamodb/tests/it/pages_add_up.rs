@@ -178,9 +178,9 @@ pub fn read_over_tombstones(db: &Db, before: &[bytes::Bytes], operation: &str, r
     };
     let (mut database, mut given) = (Database::new(Languages::default().with(DynamoDb)), Given::Nothing);
     let records = &db.bucket.0.records;
-    database.begin(CallId::default(), &call.job, db.bucket.0.moment);
+    database.begin(CallId::default(), &call.job, db.bucket.0.context);
     for _ in 0..600 {
-        given = match database.go_on(given) {
+        given = match database.advance(given) {
             Step::Get(name) => Given::Record(records.get(&name).cloned()),
             Step::Scan(range) => {
                 let [start, end] = [&range.start, &range.end].map(|bound| before.partition_point(|name| name < bound));

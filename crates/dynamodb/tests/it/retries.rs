@@ -29,7 +29,7 @@ fn other_attempts_get_the_reply_of_the_one_that_came_first_at_any_leader() {
     let mut db = db();
     assert_eq!([add(&mut db, 1, 1), add(&mut db, 2, 3)], ["1", "2"]);
     db.bucket.0.change_leader();
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     assert_eq!([add(&mut db, 1, 2), add(&mut db, 1, 3)], ["1", "1"]);
     assert_eq!([add(&mut db, 2, 2), add(&mut db, 2, 1)], ["2", "2"]);
     assert_eq!(get(&mut db, "a")["n"]["N"], "2");
@@ -61,9 +61,9 @@ fn a_first_attempt_does_not_apply_after_a_retry_was_refused() {
 #[test]
 fn a_refusal_that_may_pass_is_not_stored() {
     let mut db = db();
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     assert_eq!(add(&mut db, 1, 2), Value::Null);
-    db.bucket.0.moment.is_full = false;
+    db.bucket.0.context.is_full = false;
     assert!(db.send_with_aborts("UpdateItem", &increment("a"), &attempt(1, 3)) > 2);
     db.send("UpdateItem", &increment("a"), &attempt(1, 4));
     assert_eq!(get(&mut db, "a")["n"]["N"], "1");
@@ -120,7 +120,7 @@ fn a_retry_does_not_write_to_a_new_table_of_the_same_name_and_key() {
 fn a_transaction_of_checks_stores_nothing() {
     let mut db = db();
     put(&mut db, with(key("a"), json!({"n": {"N": "1"}})));
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     let before = db.bucket.0.records.clone();
     for (n, status) in [("1", 200), ("2", 400)] {
         let shown = json!({"ReturnValuesOnConditionCheckFailure": "ALL_OLD"});
@@ -159,7 +159,7 @@ fn a_retried_batch_names_the_same_unprocessed_items_without_storing_them() {
     let (mut db, request) = wide();
     let first = db.send("BatchWriteItem", &request, &attempt(1, 1));
     assert_eq!(first.1["UnprocessedItems"]["wide"].as_array().unwrap().len(), 3);
-    db.bucket.0.moment.limits = torc_txn::JobLimits::LARGE;
+    db.bucket.0.context.limits = torc_txn::JobLimits::LARGE;
     assert!(db.send("BatchWriteItem", &request, &attempt(1, 2)) == first);
     assert_eq!(stored(&db)[0].1, b"\xe8\x07\x01\x1c\xc8\x01"[..]);
 }

@@ -122,7 +122,7 @@ fn an_expiry_names_the_service_and_records_go_after_a_day_with_an_error() {
     let (mut db, arn) = streamed("KEYS_ONLY");
     let ttl = json!({ "TableName": "Orders", "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "n" } });
     db.ok("UpdateTimeToLive", ttl);
-    let soon = db.bucket.0.moment.wall_ms / 1_000 + 60;
+    let soon = db.bucket.0.context.wall_ms / 1_000 + 60;
     db.ok("PutItem", item("a", soon));
     db.bucket.0.pass(2 * HOUR_MS);
     db.bucket.0.sweep();
@@ -154,16 +154,16 @@ fn after_full_disks_every_reader_is_told_and_one_that_keeps_beginning_anew_goes_
     let mut held = Vec::from(["TRIM_HORIZON", "LATEST"].map(|kind| iterator(&mut db, &arn, kind, &Value::Null)));
     let write_and_sweep = |db: &mut Db, ids: &[&str], is_full: bool| {
         ids.iter().for_each(|id| drop(db.ok("PutItem", item(id, 1))));
-        db.bucket.0.moment.is_full = is_full;
+        db.bucket.0.context.is_full = is_full;
         db.bucket.0.pass(61_000);
         db.bucket.0.sweep();
-        db.bucket.0.moment.is_full = false;
+        db.bucket.0.context.is_full = false;
     };
-    db.bucket.0.moment.majority_has_room = true;
+    db.bucket.0.context.majority_has_room = true;
     write_and_sweep(&mut db, &["a", "b"], true);
     assert_eq!(events(&all(&mut db, &arn)).len(), 2);
 
-    db.bucket.0.moment.majority_has_room = false;
+    db.bucket.0.context.majority_has_room = false;
     write_and_sweep(&mut db, &["c"], true);
     write_and_sweep(&mut db, &["d", "e"], true);
     db.bucket.0.pass(61_000);

@@ -63,7 +63,7 @@ impl Run {
     }
 
     fn now(&self) -> u64 {
-        self.db.bucket.0.moment.wall_ms / 1_000
+        self.db.bucket.0.context.wall_ms / 1_000
     }
 
     fn is_expired(&self, item: &Value) -> bool {

@@ -128,10 +128,10 @@ fn nothing_expires_by_an_unreliable_clock_or_once_ttl_is_disabled() {
         fill(&mut db, name, 5, NOW + 1);
         db.ok("UpdateTimeToLive", ttl(name, "until", true));
     }
-    db.bucket.0.moment.is_wall_unsound = true;
+    db.bucket.0.context.is_wall_clock_skewed = true;
     wait(&mut db, 5_000);
     assert_eq!(count(&mut db, "Orders"), 5);
-    db.bucket.0.moment.is_wall_unsound = false;
+    db.bucket.0.context.is_wall_clock_skewed = false;
     db.ok("UpdateTimeToLive", ttl("other", "until", false));
     wait(&mut db, 0);
     assert_eq!([count(&mut db, "Orders"), count(&mut db, "other")], [0, 5]);
@@ -228,7 +228,7 @@ fn on_a_full_disk_a_backfill_waits_and_deletions_go_on() {
     db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
     wait(&mut db, 0);
     add_index(&mut db);
-    db.bucket.0.moment.is_full = true;
+    db.bucket.0.context.is_full = true;
     assert!(
         db.error("CreateTable", table("other"))
             .starts_with("ServiceUnavailable")
@@ -240,7 +240,7 @@ fn on_a_full_disk_a_backfill_waits_and_deletions_go_on() {
         (json!(0), vec![])
     );
     assert_eq!(shown_index(&mut db), ("CREATING".into(), 0));
-    db.bucket.0.moment.is_full = false;
+    db.bucket.0.context.is_full = false;
     wait(&mut db, 0);
     assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 5));
 }

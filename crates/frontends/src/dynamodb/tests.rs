@@ -149,7 +149,7 @@ fn each_table_of_a_request_needs_its_own_grant() {
     assert!(!may("write:ddb.A", &[(Access::Manage, "A")]));
     assert!(may("monitor", &[(Access::Describe, "A")]));
     assert!(!may("monitor", &[(Access::Read, "A")]));
-    assert!(permit(&Rights::Stranger, &[]).is_err());
+    assert!(permit(&Rights::Unauthenticated, &[]).is_err());
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use rustls::ClientConfig;
-use torc_backup::{Archive, Credentials, Error, ListedBackup, Keys, Manifest, Result, Target};
+use torc_backup::{Archive, Credentials, Error, Keys, ListedBackup, Manifest, Result, Target};
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::POOL_ID;

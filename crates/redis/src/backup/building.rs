@@ -52,7 +52,7 @@ async fn add(all: &mut Collection<'_>, element: Element) -> Result<()> {
             let Some(ms) = expires_ms else { return Ok(()) };
             all.set_expiry(
                 &name,
-                Some(all.tx.expiry_in(ms.saturating_sub(all.tx.moment().wall_ms))),
+                Some(all.tx.expiry_in(ms.saturating_sub(all.tx.context().wall_ms))),
             )
             .await
         }

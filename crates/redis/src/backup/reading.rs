@@ -43,7 +43,7 @@ impl Default for PiecePosition {
 /// The date of an expiry, computed from the time that is left. The stored date may be too early, since the group's time
 /// stands still while all its nodes are down.
 pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
-    tx.expiry_in(expiry.at_ms.saturating_sub(tx.moment().time_ms)).wall_ms
+    tx.expiry_in(expiry.at_ms.saturating_sub(tx.context().time_ms)).wall_ms
 }
 
 /// All elements of a key that was just read.
@@ -116,7 +116,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
     }
     elements.push(Element::LastId(StreamId(all.serial)));
     // A node of an older release could not pass on a piece with a history, which needs the extended form.
-    if all.has_history() && !tx.moment().has_old_members {
+    if all.has_history() && !tx.context().has_old_members {
         elements.push(Element::History {
             added: all.history.added,
             deleted_max: StreamId(all.history.deleted_max),

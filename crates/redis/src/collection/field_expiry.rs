@@ -54,13 +54,13 @@ struct ExpiryRow {
 
 impl Clock {
     fn of(tx: &Tx, key: &[u8]) -> Self {
-        let moment = tx.moment();
+        let context = tx.context();
         let (now_ms, calendar, is_trusted) = match tx.steady_date(key) {
             Some(date) => (date.now_ms, Some(date.calendar), true),
             // Until a group of a split bucket has a steady calendar, it goes by the leader's wall clock. Nothing
             // expires while that clock is far from its peers'.
-            None if tx.is_split() => (moment.wall_ms, None, !moment.is_wall_unsound),
-            None => (moment.time_ms, None, true),
+            None if tx.is_split() => (context.wall_ms, None, !context.is_wall_clock_skewed),
+            None => (context.time_ms, None, true),
         };
         let due_ms = if is_trusted { now_ms } else { 0 };
         Self {
@@ -90,11 +90,11 @@ impl ExpiryRow {
 
     /// The expiry, converted from the clock of the fields to the job's time.
     fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
-        let (moment, wall_ms) = (tx.moment(), self.wall_ms);
+        let (context, wall_ms) = (tx.context(), self.wall_ms);
         let at_ms = if self.is_restored(clock) {
-            translated(wall_ms, moment.wall_ms, moment.time_ms)
+            translated(wall_ms, context.wall_ms, context.time_ms)
         } else {
-            translated(self.at_ms, clock.now_ms, moment.time_ms)
+            translated(self.at_ms, clock.now_ms, context.time_ms)
         };
         Expiry { at_ms, wall_ms }
     }
@@ -135,7 +135,7 @@ impl<'a> Collection<'a> {
         self.tx.check_upgraded("the expiry of fields")?;
         self.tx.start_steady_calendar();
         let Clock { now_ms, calendar, .. } = self.clock();
-        let at_ms = translated(at_ms, self.tx.moment().time_ms, now_ms);
+        let at_ms = translated(at_ms, self.tx.context().time_ms, now_ms);
         self.set_row(
             field,
             ExpiryRow {
@@ -235,10 +235,10 @@ impl<'a> Collection<'a> {
     async fn expire(&mut self, field: &Bytes) -> Result<()> {
         if self.tx.is_split() {
             let (row, clock) = (self.expiry_row(field).await?.ok_or(Error::DAMAGED)?, self.clock());
-            if row.is_restored(clock) && self.tx.moment().is_wall_unsound {
+            if row.is_restored(clock) && self.tx.context().is_wall_clock_skewed {
                 let at_ms = clock.now_ms + SKEWED_CLOCK_RETRY_MS;
                 return self.set_row(field, ExpiryRow { at_ms, ..row }).await;
-            } else if row.is_restored(clock) && row.wall_ms >= self.tx.moment().wall_ms {
+            } else if row.is_restored(clock) && row.wall_ms >= self.tx.context().wall_ms {
                 return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
             }
         }

@@ -186,7 +186,7 @@ impl Collection<'_> {
         if let Some(consumer) = self.consumer(group, name).await? {
             return Ok(consumer);
         }
-        let (number, seen_ms) = (self.next_number_for(name)?, self.tx.moment().wall_ms);
+        let (number, seen_ms) = (self.next_number_for(name)?, self.tx.context().wall_ms);
         let consumer = Consumer {
             name: name.clone(),
             seen_ms,

@@ -107,7 +107,7 @@ impl Collection<'_> {
     /// group has a member of an older release, which could not read an external body.
     pub(super) fn few_elements_max(&self) -> u64 {
         match self.kind {
-            _ if !self.tx.moment().has_split_recovery => u64::MAX,
+            _ if !self.tx.context().has_split_recovery => u64::MAX,
             // Removing a member of a sorted set also rewrites a leaf of the tree of members, usually another one each
             // time.
             Kind::SortedSet => NODE_ENTRIES_MAX as u64,

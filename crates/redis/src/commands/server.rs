@@ -37,7 +37,7 @@ async fn flush(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn time(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    let wall_ms = tx.moment().wall_ms;
+    let wall_ms = tx.context().wall_ms;
     Ok(Reply::Array(
         [wall_ms / 1000, wall_ms % 1000 * 1000]
             .map(|part| Reply::bulk(part.to_string()))

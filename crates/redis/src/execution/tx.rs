@@ -70,7 +70,7 @@ impl Tx {
 
     /// Refuses to add data to a full disk or a full bucket.
     pub(crate) fn check_room(&self) -> Result<()> {
-        if self.moment().is_full {
+        if self.context().is_full {
             Err(Error::FULL)
         } else if self.is_out_of_room() {
             Err(Error::OUT_OF_ROOM)
@@ -81,7 +81,7 @@ impl Tx {
 
     /// Refuses a feature whose records a member of the group with an older release could not read.
     pub(crate) fn check_upgraded(&self, what: &str) -> Result<()> {
-        if self.moment().has_old_members {
+        if self.context().has_old_members {
             return Err(Error::new(format!(
                 "ERR {what} can be used once all nodes are upgraded"
             )));

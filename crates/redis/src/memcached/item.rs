@@ -110,17 +110,17 @@ impl Item {
 
     /// The seconds until the item expires, rounded up; -1 if it never does.
     pub(super) fn ttl_seconds(&self, tx: &Tx) -> i64 {
-        let left = |expiry: Expiry| expiry.at_ms.saturating_sub(tx.moment().time_ms).div_ceil(1_000) as i64;
+        let left = |expiry: Expiry| expiry.at_ms.saturating_sub(tx.context().time_ms).div_ceil(1_000) as i64;
         self.head.expiry.map_or(-1, left)
     }
 
     /// Takes memcached's `exptime`: 0 for none, seconds from now, or a date.
     pub(super) fn set_time(&mut self, tx: &Tx, time: i64) {
-        let (moment, ms) = (tx.moment(), time.saturating_mul(1_000));
+        let (context, ms) = (tx.context(), time.saturating_mul(1_000));
         let ttl_ms = match time {
-            0 => moment.default_ttl_ms.map(u64::cast_signed),
+            0 => context.default_ttl_ms.map(u64::cast_signed),
             ..=TTL_SECONDS_MAX => Some(ms),
-            _ => Some(ms.saturating_sub_unsigned(moment.wall_ms)),
+            _ => Some(ms.saturating_sub_unsigned(context.wall_ms)),
         };
         self.is_over = ttl_ms.is_some_and(|ms| ms <= 0);
         self.head.expiry = ttl_ms.map(|ms| tx.expiry_in(ms.max(0) as u64));

@@ -78,7 +78,7 @@ fn every_type_comes_back_whole_even_if_each_piece_is_sent_twice() {
         }
         let pieces = export(&mut old, |_| ());
         assert_eq!(pieces.len(), count);
-        new.moment.default_ttl_ms = Some(9);
+        new.context.default_ttl_ms = Some(9);
         new.pass(1_000);
         for piece in &pieces {
             assert_eq!(
@@ -143,7 +143,7 @@ fn a_key_that_is_written_between_its_pieces_says_so() {
 #[test]
 fn a_field_that_is_too_large_for_an_import_is_not_stored() {
     let (mut memory, half) = (Memory::new(None), "x".repeat((8 << 20) - 100));
-    memory.moment.value_bytes_max = 8 << 20;
+    memory.context.value_bytes_max = 8 << 20;
     let reply = memory.run(&["HSET", "h", &half, &half]);
     assert!(format!("{reply:?}").contains("bytes together"), "{reply:?}");
 }

@@ -47,7 +47,7 @@ struct Bucket {
 impl Bucket {
     fn new() -> Self {
         let mut memory = Memory::new(None);
-        memory.moment.has_split_recovery = true;
+        memory.context.has_split_recovery = true;
         memory.run(&["set", "k", "v"]);
         let mut names = memory.records.clone().into_keys();
         memory.run(&["del", "k"]);
@@ -330,7 +330,7 @@ fn follow<Model: Default>(steps: Vec<Step>, kind: Kind, take: fn(&mut Bucket, &m
         0
     };
     for (number, step) in steps.into_iter().enumerate() {
-        bucket.memory.moment.has_split_recovery = number >= upgrade_at;
+        bucket.memory.context.has_split_recovery = number >= upgrade_at;
         let choice = step.1 + step.2;
         take(&mut bucket, &mut model, step);
         if has_trims && number >= upgrade_at {

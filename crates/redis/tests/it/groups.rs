@@ -38,7 +38,7 @@ fn an_entry_is_pending_until_it_is_acknowledged_and_may_be_claimed_meanwhile() {
 fn a_consumer_that_waits_is_known_and_writes_nothing_when_it_is_woken_in_vain() {
     let mut memory = Memory::new(None);
     tell(&mut memory, "XGROUP CREATE s g $ MKSTREAM -> OK");
-    memory.moment.may_wait = true;
+    memory.context.may_wait = true;
     let wait = pipeline("XREADGROUP GROUP g ann BLOCK 0 STREAMS s >");
     let Ending::Waits(signals) = memory.call(&wait).ending else {
         panic!("it has not waited")
@@ -71,7 +71,7 @@ fn groups_outlast_a_trim_that_rebuilds_the_stream_and_leave_no_record_behind() {
 #[test]
 fn nothing_is_stored_that_an_old_member_could_not_read() {
     let mut memory = Memory::new(None);
-    memory.moment.has_old_members = true;
+    memory.context.has_old_members = true;
     tell(
         &mut memory,
         "XGROUP CREATE s g $ MKSTREAM; EXISTS s -> ERR consumer groups can be used once all nodes are upgraded 0

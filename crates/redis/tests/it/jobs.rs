@@ -69,7 +69,7 @@ fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
 #[test]
 fn only_keys_that_keep_their_type_wake_waiting_clients() {
     let mut memory = Memory::new(None);
-    memory.moment.may_wait = true;
+    memory.context.may_wait = true;
     let waits = memory.call(&pipeline("blpop d b 0"));
     let done = memory.call(&transaction(
         "lpush a 1; set a x; lpush c 1; rename c d; lpush b 1; lpush d 2",
@@ -109,7 +109,7 @@ fn a_job_beyond_a_limit_writes_nothing() {
 fn a_full_disk_refuses_only_what_adds_data() {
     let mut memory = Memory::new(None);
     ask(&mut memory, "set a 1");
-    memory.moment.is_full = true;
+    memory.context.is_full = true;
     assert!(ask(&mut memory, "set b 1").starts_with("DISKFULL"));
     assert!(shown(&memory.replies(&transaction("del a; set b 1"))).starts_with("DISKFULL"));
     tell(&mut memory, "get a; expire a 5; del a -> 1 1 1");

@@ -127,7 +127,7 @@ fn compare(memory: &mut Memory, model: &mut Model, commands: &[String], is_trans
             Reply::Error(text) => text.truncate(3),
             _ => {}
         }
-        assert_eq!(reply, model.run(command, memory.moment.time_ms), "{command}");
+        assert_eq!(reply, model.run(command, memory.context.time_ms), "{command}");
     }
 }
 
@@ -139,7 +139,7 @@ proptest! {
     ) {
         let (mut memory, mut model) = (Memory::new(None), Model::default());
         memory.page_records_max = page_records_max;
-        memory.moment.value_bytes_max = LONG.len() as u32 - 1;
+        memory.context.value_bytes_max = LONG.len() as u32 - 1;
         for (event, steps) in events {
             memory.abort_after = Some(steps);
             match event {

@@ -8,7 +8,7 @@ use crate::lines::{ask, job, shown, tell};
 fn a_key_lives_through_its_last_millisecond_whatever_the_calendar_does() {
     let mut memory = Memory::new(None);
     tell(&mut memory, "set a 1 px 10; set b 1 pxat 1700000000010 -> OK OK");
-    memory.moment.wall_ms += 1_000_000;
+    memory.context.wall_ms += 1_000_000;
     memory.pass(10);
     tell(&mut memory, "exists a b; pttl a; pexpiretime b -> 2 0 1700000000010");
     memory.pass(1);
@@ -23,7 +23,7 @@ fn a_key_that_was_seen_expired_stays_away_when_time_steps_back() {
         memory.pass(11);
         ask(&mut memory, command);
         memory.change_leader();
-        memory.moment.time_ms -= 5;
+        memory.context.time_ms -= 5;
         assert_eq!(ask(&mut memory, "get a; dbsize"), "nil 0", "{command}");
     }
 }
@@ -42,7 +42,7 @@ fn expire_obeys_its_conditions() {
 #[test]
 fn the_default_ttl_is_for_values_that_are_written_whole_without_one() {
     let mut memory = Memory::new(None);
-    memory.moment.default_ttl_ms = Some(9_000);
+    memory.context.default_ttl_ms = Some(9_000);
     tell(
         &mut memory,
         "set a 1; ttl a; incr b; ttl b; set c 1 ex 99; ttl c -> OK 9 1 9 OK 99
@@ -74,7 +74,7 @@ fn a_lock_has_one_holder_and_its_tokens_rise_for_ever() {
     tell(&mut memory, "torc.renew l 2 50; torc.lock l 10 bob; flushdb -> 0 5 OK");
     memory.change_leader();
     tell(&mut memory, "torc.lock l 10 ann; torc.unlock l 7; exists l -> 7 1 0");
-    memory.moment.revision_min = 100;
+    memory.context.revision_min = 100;
     tell(&mut memory, "torc.lock l 10 ann -> 101");
 }
 
@@ -106,7 +106,7 @@ fn watch_notices_every_change_also_at_the_next_leader() {
         assert!(!commits(before, change_and_fall), "{change}");
     }
     assert!(!commits("set a 1 px 5", |memory| memory.pass(9)));
-    assert!(!commits("set a 1", |memory| memory.moment.revision_min = 99));
+    assert!(!commits("set a 1", |memory| memory.context.revision_min = 99));
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn told(done: &Done) -> String {
 
 fn notifying(letters: &str) -> Memory {
     let mut memory = Memory::new(None);
-    (memory.moment.events, memory.moment.databases) = (parse_events(letters.as_bytes()).unwrap(), 1 << 3);
+    (memory.context.events, memory.context.databases) = (parse_events(letters.as_bytes()).unwrap(), 1 << 3);
     memory
 }
 
@@ -80,7 +80,7 @@ fn expiry_and_eviction_are_published_once_whoever_deletes_the_key() {
         (told(&done).as_str(), done.deleted.expired),
         ("expired b, hexpired h", 1)
     );
-    memory.moment.size = Size {
+    memory.context.size = Size {
         bytes_max: 1,
         eviction: Eviction::AllKeysLru,
     };

@@ -60,7 +60,7 @@ fn results_come_back_typed() {
     );
     let found = Found {
         revision,
-        expires_ms: Some(memory.moment.wall_ms + 5_000),
+        expires_ms: Some(memory.context.wall_ms + 5_000),
         content_type: CONTENT_TYPE.clone(),
         data: DATA.clone(),
     };

@@ -12,7 +12,7 @@ const VALUE: &str =
 
 fn cache(bytes_max: u64, eviction: Eviction) -> Memory {
     let mut memory = Memory::new(None);
-    memory.moment.size = Size { bytes_max, eviction };
+    memory.context.size = Size { bytes_max, eviction };
     memory.sweep();
     memory
 }
@@ -42,7 +42,7 @@ proptest! {
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..300),
     ) {
         let mut memory = cache(0, Eviction::Never);
-        (memory.page_records_max, memory.moment.has_split_recovery) = (3, true);
+        (memory.page_records_max, memory.context.has_split_recovery) = (3, true);
         for (what, key, length) in steps {
             let (key, other, text) = (key % 3, key / 3 % 3, format!("{key}{}", VALUE.repeat(usize::from(length % 5))));
             let command = match what % 32 {
@@ -63,14 +63,14 @@ proptest! {
                 22 => { memory.abort_after = Some(2 + usize::from(length % 8)); continue }
                 23..26 => {
                     let eviction = Eviction::ALL[usize::from(length % 8)];
-                    memory.moment.size = Size { bytes_max: [0, 4_000, 1 << 30][usize::from(key)], eviction };
+                    memory.context.size = Size { bytes_max: [0, 4_000, 1 << 30][usize::from(key)], eviction };
                     continue;
                 }
                 _ => { memory.pass(20); memory.sweep_once(); continue }
             };
             ask(&mut memory, &command);
         }
-        (memory.abort_after, memory.moment.size.bytes_max) = (None, 1 << 30);
+        (memory.abort_after, memory.context.size.bytes_max) = (None, 1 << 30);
         memory.sweep();
         assert_eq!(counted(&mut memory), Some(Reply::unsigned(stored(&memory))));
     }
@@ -160,7 +160,7 @@ fn a_lowered_size_is_reached_without_writes_and_a_large_key_takes_no_others_alon
     let mut memory = cache(1 << 30, Eviction::AllKeysLru);
     (0..3_000).for_each(|_| drop(ask(&mut memory, &format!("RPUSH large {VALUE}"))));
     (0..10).for_each(|number| drop(ask(&mut memory, &format!("SET small{number} v"))));
-    memory.moment.size.bytes_max = 10_000;
+    memory.context.size.bytes_max = 10_000;
     memory.sweep();
     assert_eq!(
         (ask(&mut memory, "DBSIZE"), present(&mut memory, "small", 10)),

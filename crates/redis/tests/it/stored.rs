@@ -37,7 +37,7 @@ fn check(mut memory: Memory) {
 #[test]
 fn the_records_of_0_3_are_read() {
     let mut memory = Memory::new(None);
-    memory.moment.size.bytes_max = 1 << 30;
+    memory.context.size.bytes_max = 1 << 30;
     memory.records = lines("record").collect();
     memory.change_leader();
     let of_keys = memory.records.iter().filter(|(name, _)| b"EH".contains(&name[2]));

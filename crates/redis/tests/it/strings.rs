@@ -70,7 +70,7 @@ fn bits_are_counted_found_and_combined() {
 #[test]
 fn no_command_makes_a_string_beyond_the_limit() {
     let mut memory = Memory::new(None);
-    memory.moment.value_bytes_max = 4;
+    memory.context.value_bytes_max = 4;
     tell(&mut memory, "set a 9999 -> OK");
     for command in [
         "mset a 1 b 12345",

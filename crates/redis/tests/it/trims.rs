@@ -13,7 +13,7 @@ use crate::lines::{ask, pipeline, records_in, tell, transaction};
 
 fn upgraded() -> Memory {
     let mut memory = Memory::new(None);
-    memory.moment.has_split_recovery = true;
+    memory.context.has_split_recovery = true;
     memory
 }
 
@@ -205,7 +205,7 @@ fn copies_and_dumps_do_not_read_what_was_trimmed() {
 /// Exports all keys, and imports them into a new bucket.
 fn exported(memory: &mut Memory) -> Memory {
     let mut imported = Memory::new(None);
-    imported.moment.value_bytes_max = memory.moment.value_bytes_max;
+    imported.context.value_bytes_max = memory.context.value_bytes_max;
     let mut words = vec![Bytes::from("TORC.EXPORT"), "10".into()];
     loop {
         let Reply::Array(page) = memory.run(&words) else {
@@ -242,7 +242,7 @@ fn an_export_has_no_trimmed_member() {
 #[test]
 fn an_export_whose_first_piece_meets_only_trimmed_members_can_be_imported() {
     let mut memory = sorted_set(3_000);
-    memory.moment.value_bytes_max = 2 << 20;
+    memory.context.value_bytes_max = 2 << 20;
     // It is too long to share a piece.
     memory.run(&["ZADD", "k", "-1", &"x".repeat(1 + (1 << 20))]);
     tell(&mut memory, "ZREMRANGEBYRANK k 70 -1 -> 2931");
@@ -288,7 +288,7 @@ fn a_bucket_at_its_size_sweeps_a_trim_before_it_evicts_or_refuses() {
     for eviction in [Eviction::AllKeysLru, Eviction::Never] {
         let mut memory = list(9_000);
         let bytes_max = bytes_of_keys(&memory) + 100;
-        memory.moment.size = Size { bytes_max, eviction };
+        memory.context.size = Size { bytes_max, eviction };
         memory.sweep();
         ask(&mut memory, "LTRIM k 0 999");
         for number in 0..300 {
@@ -307,7 +307,7 @@ fn a_cache_keeps_its_size_while_large_writes_outrun_the_sweep_of_a_trim() {
     let (mut memory, value) = (sorted_set(20_000), "v".repeat(200_000));
     (0..20).for_each(|number| drop(memory.run(&["SET", &format!("old{number}"), &value])));
     let (bytes_max, eviction) = (bytes_of_keys(&memory), Eviction::AllKeysLru);
-    memory.moment.size = Size { bytes_max, eviction };
+    memory.context.size = Size { bytes_max, eviction };
     memory.sweep();
     ask(&mut memory, "ZREMRANGEBYRANK k 0 14999");
     for number in 0..5 {
@@ -321,7 +321,7 @@ fn full_of_collections(eviction: Eviction) -> Memory {
     let mut memory = sorted_set(30_000);
     (0..6).for_each(|number| drop(memory.run(&["RPUSH", &format!("old{number}"), &"v".repeat(300_000)])));
     let bytes_max = bytes_of_keys(&memory) + 1_000;
-    memory.moment.size = Size { bytes_max, eviction };
+    memory.context.size = Size { bytes_max, eviction };
     memory.sweep();
     ask(&mut memory, "ZREMRANGEBYRANK k 0 24999");
     memory
@@ -331,7 +331,7 @@ fn full_of_collections(eviction: Eviction) -> Memory {
 fn push_within_size(memory: &mut Memory, key: &str, bytes: usize) {
     let reply = memory.run(&["RPUSH", key, &"v".repeat(bytes)]);
     assert!(matches!(reply, Reply::Integer(_)), "{reply:?}");
-    let over = bytes_of_keys(memory).saturating_sub(memory.moment.size.bytes_max);
+    let over = bytes_of_keys(memory).saturating_sub(memory.context.size.bytes_max);
     assert!(over <= bytes as u64 + 1_000, "{over} bytes too many");
 }
 
@@ -352,7 +352,7 @@ fn a_cache_of_collections_evicts_them_for_writes_that_no_sweep_of_a_trim_keeps_u
         push_within_size(&mut memory, &format!("new{number}"), 600_000);
     }
     tell(&mut memory, "EXISTS old0; ZCARD k -> 0 5000");
-    memory.moment.size = Size::default();
+    memory.context.size = Size::default();
     ask(&mut memory, "DEL old1 old2 old3 old4 old5 new0 new1 new2");
     assert_nothing_is_left(&mut memory, "k", "ZPOPMIN k 7");
 }
@@ -483,7 +483,7 @@ fn on_a_disk_that_is_too_slow_for_a_whole_piece_the_sweep_still_ends() {
 #[test]
 fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
     let mut memory = sorted_set(3_000);
-    memory.moment.has_split_recovery = false;
+    memory.context.has_split_recovery = false;
     tell(&mut memory, "ZREMRANGEBYRANK k 0 1999 -> 2000");
     let is_body = |name: &Bytes| name[2] == b'E' && name.ends_with(&[0; 8]);
     assert!(!memory.records.keys().any(is_body) && records_in(&memory, b'N') == 0);

@@ -114,7 +114,7 @@ fn read_only_forms_write_nothing() {
 fn a_full_disk_lets_scripts_delete_but_not_add() {
     let mut bucket = bucket();
     bucket.run(&["SET", "a", "1"]);
-    bucket.moment.is_full = true;
+    bucket.context.is_full = true;
     assert!(eval(&mut bucket, "redis.call('set', 'b', 1)").starts_with("-DISKFULL"));
     assert!(run(&mut bucket, &["SCRIPT", "LOAD", "return 1"]).starts_with("-DISKFULL"));
     assert_eq!(eval(&mut bucket, "return redis.call('del', 'a')"), "1");
@@ -124,7 +124,7 @@ fn a_full_disk_lets_scripts_delete_but_not_add() {
 fn chance_comes_from_the_seed_of_the_moment() {
     let [first, other, again] = [1, 2, 1].map(|seed| {
         let mut bucket = bucket();
-        bucket.moment.seed = seed;
+        bucket.context.seed = seed;
         eval(&mut bucket, "return {math.random(1e9), math.randomseed(5)}")
     });
     assert!(first == again && first != other, "{first} {other} {again}");

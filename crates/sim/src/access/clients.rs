@@ -42,7 +42,7 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     let keyring = Keyring::new(Some(access), &[]);
     let rights = keyring
         .authenticate(None, hash)
-        .map_or(&Rights::Stranger, |who| &who.rights);
+        .map_or(&Rights::Unauthenticated, |who| &who.rights);
     let (catalog, seals) = (node.ring().catalog(), Seals::public());
     let routed = admit(&raw.method, &raw.target, rights).map(|_| {
         route(

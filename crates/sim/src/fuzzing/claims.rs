@@ -417,8 +417,8 @@ impl Host for Client {
         self.submitted.push_back((ticket, command));
     }
 
-    fn send(&mut self, _: Ticket, errand: torc_frontends::resp::HostRequest) {
-        panic!("no command of this client has an errand: {errand:?}");
+    fn send(&mut self, _: Ticket, request: torc_frontends::resp::HostRequest) {
+        panic!("no command of this client asks its host for anything: {request:?}");
     }
 
     fn answer_now(&mut self, _: &Command) -> Option<Outcome> {

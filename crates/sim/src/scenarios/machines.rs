@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_MAX;
-use torc_core::cluster::{self, PlannerTask, Conditions, Member};
+use torc_core::cluster::{self, Conditions, Member, PlannerTask};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;

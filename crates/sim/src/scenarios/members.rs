@@ -2,7 +2,7 @@
 
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
-use torc_core::cluster::{Arrival, PlannerTask, Command, Member, Planner, Stage};
+use torc_core::cluster::{Arrival, Command, Member, Planner, PlannerTask, Stage};
 use torc_core::gossip::member::Usage;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
@@ -162,9 +162,9 @@ pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
             Time(fixture.world.now_us),
             fixture.world.hosts[0].node.as_ref().expect("it runs"),
         );
-        let (cluster, survey) = (leader.ring().cluster(), leader.survey());
-        let mut command = planner.look(now, cluster, &survey).and_then(PlannerTask::work);
-        match scaler.look(now, leader.group().is_leading(), cluster, &survey) {
+        let (cluster, liveness) = (leader.ring().cluster(), leader.liveness_view());
+        let mut command = planner.check(now, cluster, &liveness).and_then(PlannerTask::work);
+        match scaler.check(now, leader.group().is_leading(), cluster, &liveness) {
             Some(Action::Propose(change_request)) => command = Some(change_request),
             Some(Action::Execute(order)) => {
                 (0..order.nodes).for_each(|host| fixture.world.add(host));

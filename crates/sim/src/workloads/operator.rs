@@ -259,7 +259,7 @@ impl Operator {
             return;
         };
         let now = Time(world.now_us);
-        let chore = self.planners[host].look(now, node.ring().cluster(), &node.survey());
+        let chore = self.planners[host].check(now, node.ring().cluster(), &node.liveness_view());
         if let Some(command) = chore.and_then(|chore| chore.work()) {
             world.step(host, Input::Propose(Box::new(command)));
         }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
-use torc_core::protocol::effect::Outbox;
 use torc_core::protocol::client_registry::{Topology, Update};
+use torc_core::protocol::effect::Outbox;
 
 use crate::world::World;
 

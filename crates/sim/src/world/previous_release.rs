@@ -4,9 +4,9 @@
 use torc_core::base::features;
 use torc_core::cluster::Cluster;
 use torc_core::model::read::ReadWant;
+use torc_core::protocol::client_registry::RegistryMessage;
 use torc_core::protocol::consistent::ConsistentMessage;
 use torc_core::protocol::message::Message;
-use torc_core::protocol::client_registry::RegistryMessage;
 use torc_core::protocol::tombstone_gc::GcMessage;
 
 use crate::world::World;

@@ -126,10 +126,10 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::Leave => 10,
         Input::Abandon(_)
         | Input::Publish { .. }
-        | Input::LookAtGroups
+        | Input::PollGroups
         | Input::Presence(_)
         | Input::Withdraw
-        | Input::LookAtClients => 30,
+        | Input::CheckClients => 30,
         Input::Propose(_) => 13,
         Input::Snapshot(snapshot) => 12 ^ (snapshot.cluster.epoch() << 8),
         Input::Rescue(_) => 14,

@@ -31,7 +31,7 @@ impl CoordinatorTask {
         action: RecoveryAction,
     ) -> Self {
         Self::new(map, context, async move |link| match action {
-            RecoveryAction::Ask { txn, home: primary } => {
+            RecoveryAction::QueryOutcome { txn, primary } => {
                 let is_committed = match link.call(primary, &Request::Outcome(txn)).await {
                     Some(Reply::Done) => true,
                     Some(Reply::Lost) => false,
@@ -56,10 +56,10 @@ impl CoordinatorTask {
                 let is_committed = false;
                 link.call(group, &Request::End { txn, is_committed }).await;
             }
-            RecoveryAction::Tell { txn, others } if others.is_empty() => {
+            RecoveryAction::ResendCommit { txn, others } if others.is_empty() => {
                 drop(link.call(group, &Request::Forget(txn)).await)
             }
-            RecoveryAction::Tell { txn, others } => {
+            RecoveryAction::ResendCommit { txn, others } => {
                 // The action comes from the leader's memory, where a decision shows before it is committed. So confirm
                 // it first.
                 let outcome = Request::Outcome(txn);

@@ -19,7 +19,7 @@ use crate::model::step::{Done, Ending, Given, Step};
 pub struct Memory {
     pub records: BTreeMap<Name, Bytes>,
     /// The context of the next job. Only the seed changes by itself.
-    pub moment: JobContext,
+    pub context: JobContext,
     /// Pages are cut to this length, as a store may cut them.
     pub page_records_max: u32,
     /// How many gets and scans have been served.
@@ -42,7 +42,7 @@ impl Memory {
     pub fn new(languages: Languages) -> Self {
         Self {
             records: BTreeMap::new(),
-            moment: JobContext {
+            context: JobContext {
                 time_ms: 1_000,
                 wall_ms: 1_700_000_000_000,
                 value_bytes_max: 1 << 20,
@@ -65,8 +65,8 @@ impl Memory {
 
     /// Lets time pass.
     pub fn pass(&mut self, ms: u64) {
-        self.moment.time_ms += ms;
-        self.moment.wall_ms += ms;
+        self.context.time_ms += ms;
+        self.context.wall_ms += ms;
     }
 
     /// Runs a job as the next call of caller 0.
@@ -83,7 +83,7 @@ impl Memory {
 
     /// Runs a job and stores its writes.
     pub fn submit(&mut self, call: CallId, job: &Job) -> Done {
-        self.database.begin(call, job, self.moment);
+        self.database.begin(call, job, self.context);
         self.drive()
     }
 
@@ -94,7 +94,7 @@ impl Memory {
 
     /// Does one piece of the expiry sweep.
     pub fn sweep_once(&mut self) -> Done {
-        self.database.begin_sweep(self.moment);
+        self.database.begin_sweep(self.context);
         self.drive()
     }
 
@@ -104,7 +104,7 @@ impl Memory {
     }
 
     fn drive(&mut self) -> Done {
-        self.moment.seed = self.moment.seed.wrapping_add(1);
+        self.context.seed = self.context.seed.wrapping_add(1);
         let (abort_after, mut steps, mut given) = (self.abort_after.take(), 0, Given::Nothing);
         let done = loop {
             if abort_after == Some(steps) {

@@ -12,7 +12,7 @@ pub struct JobContext {
     /// The leader's wall clock, for the times that clients give or see.
     pub wall_ms: u64,
     /// The leader's clock is far from its peers'. `wall_ms` may then be late, so nothing may be deleted by it.
-    pub is_wall_unsound: bool,
+    pub is_wall_clock_skewed: bool,
     /// All randomness of the job comes from it.
     pub seed: u64,
     /// New revisions are above this. A *rescue*, which refounds a group that has lost its majority, raises it.

@@ -76,7 +76,7 @@ impl Feed {
     /// The wall-clock time for a change in a split bucket. It is no earlier than that of any change that it depends on,
     /// so the changes up to a given time make a consistent state.
     pub(crate) fn date(&mut self, context: &JobContext) -> u64 {
-        if !context.is_wall_unsound || self.wall_ms == 0 {
+        if !context.is_wall_clock_skewed || self.wall_ms == 0 {
             self.wall_ms = self.wall_ms.max(context.wall_ms);
         }
         self.wall_ms

@@ -49,7 +49,9 @@ impl State {
                 Some(_) if active(Mutant::PreparedLapses) && silent_ms >= RECOVERY_DELAY_MS => expired.push(txn),
                 Some(Prepared { primary, .. }) if silent_ms >= RECOVERY_DELAY_MS && !active(Mutant::NeverAsks) => {
                     lock.heard_ms = now_ms;
-                    group.recovery_actions.push(RecoveryAction::Ask { txn, home: primary });
+                    group
+                        .recovery_actions
+                        .push(RecoveryAction::QueryOutcome { txn, primary });
                 }
                 None if silent_ms >= LOCK_EXPIRY_MS || lost_nodes.contains(&lock.node) => expired.push(txn),
                 Some(_) | None => {}

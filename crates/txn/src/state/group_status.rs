@@ -16,7 +16,7 @@ impl State {
     /// read it.
     pub(crate) fn start_steady_calendar(&mut self) {
         let (context, serves) = (self.context, self.scope.group().is_some() && !self.awaits_slots());
-        if serves && context.has_split_recovery && !context.is_wall_unsound {
+        if serves && context.has_split_recovery && !context.is_wall_clock_skewed {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }
     }

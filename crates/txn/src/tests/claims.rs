@@ -17,7 +17,7 @@ fn rank(since_wall_ms: u64) -> Rank {
 /// A group in which the client of rank 5, who has waited since 100, claims a key.
 fn claimed() -> Memory {
     let mut one = group(SlotRange::ALL);
-    one.moment.asker.since_us = 100;
+    one.context.asker.since_us = 100;
     ask(&mut one, Request::Serves);
     one.database.tx.state().claim(rank(5), b"queue");
     one

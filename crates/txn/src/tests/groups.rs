@@ -48,9 +48,9 @@ pub(crate) fn drive<F: Future<Output = ()> + 'static>(
 ) -> Vec<GroupNumber> {
     let firsts = groups
         .iter()
-        .map(|group| group.moment.split.expect("it is split").slots.first);
+        .map(|group| group.context.split.expect("it is split").slots.first);
     let map = Rc::new(Map::new(firsts.zip(0..), false));
-    let (mut task, mut called) = (CoordinatorTask::new(map.clone(), groups[0].moment, run), Vec::new());
+    let (mut task, mut called) = (CoordinatorTask::new(map.clone(), groups[0].context, run), Vec::new());
     for now_ms in 0..100 {
         for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };

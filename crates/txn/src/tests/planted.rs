@@ -94,7 +94,7 @@ fn prepare(group: &mut Memory, held: LockHandle) -> Reply {
 #[test]
 fn a_late_copy_of_a_redirected_call_does_not_run() {
     let mut one = Memory::new(Languages::default().with(OfBucket));
-    one.moment.split = group(SlotRange::ALL).moment.split;
+    one.context.split = group(SlotRange::ALL).context.split;
     let (held, call) = (
         lock(&mut one, LockMode::Shared),
         CallId {
@@ -156,7 +156,7 @@ fn a_job_that_needs_more_slots_gives_its_own_back_first() {
     let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(
         map.clone(),
-        one.moment,
+        one.context,
         languages,
         (job(true), Needs::default()),
         None,
@@ -205,7 +205,7 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
     needs.add(Need::Bucket);
     let mut task = CoordinatorTask::transaction(
         map.clone(),
-        groups[0].moment,
+        groups[0].context,
         languages,
         (job(false), needs),
         None,
@@ -243,7 +243,7 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
     let map = Rc::new(Map::new(firsts.into_iter().zip(0..), false));
     let (other, mut needs) = (lock(&mut groups[0], LockMode::Exclusive), Needs::default());
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut held = 0;
     for now_ms in 0..18 {
@@ -253,7 +253,7 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
             if call.wait_ms > 0 && call.group == 0 {
                 assert_eq!((held, ask(group, Request::Confirm(other))), (0, Reply::Done));
             }
-            group.moment.may_wait = false;
+            group.context.may_wait = false;
             let (Ending::Answered(replies), request) = (group.call(&call.job).ending, Request::of(&call.job)) else {
                 panic!("no call waits");
             };
@@ -270,13 +270,13 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
 fn a_transaction_waits_twice_as_long_after_each_refusal() {
     let mut busy = group(SlotRange::ALL);
     lock(&mut busy, LockMode::Exclusive);
-    busy.moment.may_wait = false;
+    busy.context.may_wait = false;
     let (map, mut needs) = (Rc::new(Map::new([(0, 0)], false)), Needs::default());
     needs.add(Need::Bucket);
     let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(
         map.clone(),
-        busy.moment,
+        busy.context,
         languages,
         (job(false), needs),
         None,
@@ -300,10 +300,10 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
 fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group() {
     let mut groups = [(0, 5), (5, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
     lock(&mut groups[1], LockMode::Exclusive);
-    (groups[1].moment.may_wait, groups[0].moment.has_split_recovery) = (false, true);
+    (groups[1].context.may_wait, groups[0].context.has_split_recovery) = (false, true);
     let (map, mut needs) = (Rc::new(Map::new([(0, 0), (5, 1)], false)), Needs::default());
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..30 {
@@ -327,7 +327,7 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
         [(0, 100), (100, 200), (200, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
     let (mut map, mut needs) = (Rc::new(Map::new([(0, 0), (100, 1)], false)), Needs::default());
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..100 {
@@ -363,7 +363,7 @@ fn a_lock_is_not_taken_for_one_on_other_slots() {
 fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
     let mut one = group(SlotRange::ALL);
     let given_back = lock(&mut one, LockMode::Exclusive);
-    one.moment.seed += 1;
+    one.context.seed += 1;
     let held = held_by(ask(&mut one, request(LockMode::Exclusive, 7, 1)));
     ask(&mut one, Request::Confirm(given_back));
     assert_eq!(
@@ -379,7 +379,7 @@ fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
 #[test]
 fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have_left() {
     let mut parent = group(SlotRange { first: 0, end: 100 });
-    parent.moment.revision_min = 1 << 44;
+    parent.context.revision_min = 1 << 44;
     assert_eq!(
         ask(&mut parent, request(LockMode::Exclusive, 100, 0)),
         Reply::Moved(100)

@@ -30,14 +30,14 @@ fn stamped(stamp: u64, records: &[(Name, Bytes)]) -> SharedRecords {
 }
 
 fn rescue(group: &mut Memory) {
-    group.moment.revision_min += RESCUE_STEP;
+    group.context.revision_min += RESCUE_STEP;
     group.change_leader();
 }
 
 fn rescued(survivors: [SharedRecords; 2]) -> Vec<Memory> {
     let mut groups = equal_groups(2);
     for (group, records) in groups.iter_mut().zip(survivors) {
-        group.moment.has_split_recovery = true;
+        group.context.has_split_recovery = true;
         group.records.extend(records);
         rescue(group);
         ask(group, Request::TakeMappedSlots);
@@ -95,7 +95,7 @@ fn a_record_that_a_whole_group_has_deleted_does_not_come_back_from_a_survivor_wi
     let mut groups = equal_groups(2);
     groups
         .iter_mut()
-        .for_each(|group| group.moment.has_split_recovery = true);
+        .for_each(|group| group.context.has_split_recovery = true);
     groups[0].records.extend([library("deleted", "text")]);
     rescue(&mut groups[0]);
     for group in &mut groups {
@@ -109,9 +109,9 @@ fn a_record_that_a_whole_group_has_deleted_does_not_come_back_from_a_survivor_wi
 fn a_child_serves_at_once_only_if_its_parent_does() {
     for (is_rescued, reply) in [(false, Reply::Done), (true, Reply::Busy)] {
         let mut groups = equal_groups(2);
-        groups[0].moment.split.as_mut().expect("it is split").slots = SlotRange::ALL;
+        groups[0].context.split.as_mut().expect("it is split").slots = SlotRange::ALL;
         for group in &mut groups {
-            (group.records, group.moment.has_split_recovery) = (SharedRecords::new(), true);
+            (group.records, group.context.has_split_recovery) = (SharedRecords::new(), true);
             group.change_leader();
         }
         ask(&mut groups[0], Request::Serves);
@@ -140,7 +140,7 @@ fn nothing_is_reconciled_while_a_child_serves_that_the_map_does_not_show() {
 /// Commits a transaction over all slots, with a rescue between its phases, and says if the group then serves.
 fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
     let mut group = equal_groups(1).remove(0);
-    group.moment.has_split_recovery = true;
+    group.context.has_split_recovery = true;
     let (held, primary) = (lock(&mut group, SlotRange::ALL), 2);
     let effects = Effects {
         revision,
@@ -172,12 +172,12 @@ fn another_transaction_over_all_slots_does_not_let_a_group_serve() {
 #[test]
 fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescued() {
     let mut groups = equal_groups(2);
-    let slots = groups[1].moment.split.expect("it is split").slots;
+    let slots = groups[1].context.split.expect("it is split").slots;
     let Reply::Offer(mut offer) = ask(&mut groups[0], Request::Offer(slots)) else {
         panic!("it has slots");
     };
     let (child, is_copied) = (&mut groups[1], true);
-    (child.records, child.moment.has_split_recovery) = (SharedRecords::new(), true);
+    (child.records, child.context.has_split_recovery) = (SharedRecords::new(), true);
     child.change_leader();
     offer.inheritance.attempt = 0;
     assert_eq!(ask(child, Request::Resume { offer, is_copied }), Reply::Done);
@@ -190,11 +190,11 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
 #[test]
 fn a_parent_is_reconciled_again_when_the_map_shows_a_split_that_it_has_lost() {
     let mut groups = equal_groups(1);
-    groups[0].moment.has_split_recovery = true;
+    groups[0].context.has_split_recovery = true;
     rescue(&mut groups[0]);
     run_recovery(&mut groups, 0);
     assert_all_serve_with(&mut groups, &SharedRecords::new());
-    groups[0].moment.split.as_mut().expect("it is split").slots.end = SLOTS / 2;
+    groups[0].context.split.as_mut().expect("it is split").slots.end = SLOTS / 2;
     assert_eq!(ask(&mut groups[0], Request::IsAligned), Reply::Busy);
 }
 

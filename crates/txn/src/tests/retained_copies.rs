@@ -74,7 +74,7 @@ impl Pair {
         map_to(&mut self.0[0], SlotRange::ALL);
         let map = Rc::new(Map::new([(0, 0)], true));
         assert!(self.run(
-            CoordinatorTask::split(map.clone(), self.0[0].moment, 0, 1, UPPER.first),
+            CoordinatorTask::split(map.clone(), self.0[0].context, 0, 1, UPPER.first),
             &map
         ));
         map_to(&mut self.0[0], LOWER);
@@ -105,7 +105,7 @@ impl Pair {
         self.run(
             CoordinatorTask::recovery(
                 map.clone(),
-                self.0[group].moment,
+                self.0[group].context,
                 Languages::default(),
                 group as u64,
                 Vec::new(),
@@ -126,16 +126,16 @@ impl Pair {
 
 fn empty_group(slots: SlotRange) -> Memory {
     let mut group = group(slots);
-    (group.moment.has_split_recovery, group.page_records_max) = (true, 7);
+    (group.context.has_split_recovery, group.page_records_max) = (true, 7);
     group
 }
 
 fn map_to(group: &mut Memory, slots: SlotRange) {
-    group.moment.split = Some(Split { salt: 1, slots });
+    group.context.split = Some(Split { salt: 1, slots });
 }
 
 fn rescue(group: &mut Memory, records: BTreeMap<Name, Bytes>) {
-    (group.records, group.moment.revision_min) = (records, 1 << 44);
+    (group.records, group.context.revision_min) = (records, 1 << 44);
     group.change_leader();
 }
 
@@ -215,7 +215,7 @@ fn no_copy_is_retained_until_all_members_have_the_feature() {
     let mut pair = Pair::before_split();
     pair.0
         .iter_mut()
-        .for_each(|group| group.moment.has_split_recovery = false);
+        .for_each(|group| group.context.has_split_recovery = false);
     pair.split();
     assert!(pair.0.iter().all(|group| group.records[&names::GROUP][0] == 1));
     pair.0[0].sweep();

@@ -82,7 +82,7 @@ fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
     (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
     ask(&mut rescued, keep(b'a', 0));
     for (revision_min, expected) in [(0, Reply::Lost), (1 << 44, Reply::Done)] {
-        rescued.moment.revision_min = revision_min;
+        rescued.context.revision_min = revision_min;
         let script = get(&mut rescued, b'a').expect("it was kept");
         assert_eq!(ask(&mut other, Request::KeepScript(script)), expected);
     }

@@ -80,11 +80,11 @@ fn only_a_majority_of_full_disks_empties_it_and_a_reader_is_told() {
     let mut memory = memory();
     let mut watcher = turn_on(&mut memory, 3_600_000);
     ask(&mut memory, "put a 1; put b 1");
-    (memory.moment.is_full, memory.moment.majority_has_room) = (true, true);
+    (memory.context.is_full, memory.context.majority_has_room) = (true, true);
     let before = feed_records(&memory);
     memory.sweep();
     assert_eq!(feed_records(&memory), before, "the other members have room");
-    memory.moment.majority_has_room = false;
+    memory.context.majority_has_room = false;
     memory.pass(1_000);
     memory.sweep();
     assert_eq!(feed_records(&memory), 1, "only the topic is left");

@@ -115,7 +115,7 @@ fn a_job_ends_before_the_reply_that_its_caller_does_not_take() {
     job.limit_replies(8);
     assert_eq!(shown(&memory.call(&job)), "true@1");
     assert_eq!(ask(&mut memory, "get a; get b"), "1; none");
-    memory.moment.limits.replies_bytes = 4;
+    memory.context.limits.replies_bytes = 4;
     assert!(ask(&mut memory, "put b 2").starts_with("RepliesTooLarge"));
 }
 

@@ -36,7 +36,7 @@ fn a_request_gets_its_first_result_for_an_hour() {
 #[test]
 fn what_is_too_long_is_refused() {
     let mut memory = memory();
-    memory.moment.value_bytes_max = 1;
+    memory.context.value_bytes_max = 1;
     let lines = format!("put a 12; put a 1 id={}; get a", "x".repeat(LABEL_BYTES_MAX + 1));
     assert_eq!(
         ask(&mut memory, &lines),

@@ -325,7 +325,7 @@ impl Cluster {
             (JobChange::Begin(job), None) if job.is_valid() => {
                 (backups.job, backups.last_number) = (Some(Job { number: index, ..job }), index);
             }
-            (JobChange::Begin(_), None) => return Err(Refusal::Unsound),
+            (JobChange::Begin(_), None) => return Err(Refusal::Invalid),
             (JobChange::Begin(_), Some(_)) | (_, None) => return Err(Refusal::Stale),
             (JobChange::End { worker, error, at_ms }, Some(_)) => self.end_job(&mut backups, worker, error, at_ms)?,
             (JobChange::Cancel { .. }, Some(job)) if job.is_published => return Err(Refusal::Stale),
@@ -353,7 +353,7 @@ impl Cluster {
                     .as_ref()
                     .is_some_and(|result| is_last || result.len() > TEXT_BYTES_MAX)
                 {
-                    return Err(Refusal::Unsound);
+                    return Err(Refusal::Invalid);
                 }
                 let task = job.held(task, Some(worker))?;
                 (task.progress, task.result) = (progress, result);
@@ -361,7 +361,7 @@ impl Cluster {
                     job.changed_ms = at_ms;
                 }
             }
-            _ if job.kind != JobKind::Restore => return Err(Refusal::Unsound),
+            _ if job.kind != JobKind::Restore => return Err(Refusal::Invalid),
             _ if job.is_published => {}
             JobChange::Hide { bucket, .. } if self.hidden(&bucket.name).is_some() => {}
             JobChange::Hide {
@@ -385,7 +385,7 @@ impl Cluster {
                 job.is_published = true;
             }
             JobChange::Begin(_) | JobChange::End { .. } | JobChange::Cancel { .. } | JobChange::NeedFull => {
-                return Err(Refusal::Unsound);
+                return Err(Refusal::Invalid);
             }
         }
         Ok(())

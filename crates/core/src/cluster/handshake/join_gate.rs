@@ -120,7 +120,7 @@ impl JoinGate<'_> {
                 Err(Rejection::NameTaken(member.name.to_string(), address.to_owned()))
             }
             Arrival::Refused(Refusal::TooOld) => Err(Rejection::TooOld),
-            Arrival::Refused(_) => Err(Rejection::Unsound),
+            Arrival::Refused(_) => Err(Rejection::Invalid),
         }
     }
 

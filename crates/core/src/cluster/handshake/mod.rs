@@ -142,7 +142,7 @@ pub enum Rejection {
         "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc, rack or \
          machine is not valid"
     )]
-    Unsound,
+    Invalid,
     /// The caller has an id that is not its own.
     #[error("the caller's id belongs to another member; start it with an empty directory and --join")]
     OtherMember,
@@ -202,7 +202,7 @@ fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(
         return Err(Rejection::OtherSecret);
     }
     if !is_valid(&caller.member) {
-        return Err(Rejection::Unsound);
+        return Err(Rejection::Invalid);
     }
     for member in [&caller.member, &own.member] {
         if origin == Origin::Network && is_loopback(&member.address) {

@@ -208,10 +208,10 @@ fn a_joiner_is_proposed_unless_something_about_it_is_wrong() {
     assert_eq!(changed(|it| it.seals += 1), Err(Rejection::OtherSecret));
     assert_eq!(changed(|it| it.version -= 1), Err(Rejection::TooOld));
     assert_eq!(changed(|it| it.member.features = 0), Err(Rejection::TooOld));
-    assert_eq!(changed(|it| it.member.name = "a/b".into()), Err(Rejection::Unsound));
+    assert_eq!(changed(|it| it.member.name = "a/b".into()), Err(Rejection::Invalid));
     assert_eq!(
         changed(|it| it.member.address = "a:65535".into()),
-        Err(Rejection::Unsound)
+        Err(Rejection::Invalid)
     );
 }
 

@@ -115,7 +115,7 @@ impl Scaler {
     }
 
     /// What is to be done now. Call it once a second.
-    pub fn look(&mut self, now: Time, is_leading: bool, cluster: &Cluster, liveness: &LivenessView) -> Option<Action> {
+    pub fn check(&mut self, now: Time, is_leading: bool, cluster: &Cluster, liveness: &LivenessView) -> Option<Action> {
         let hindrance = hindrance(cluster, liveness);
         self.history.add(now, &loads(cluster, liveness), hindrance.is_none());
         self.note_members(cluster);

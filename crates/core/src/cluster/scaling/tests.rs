@@ -87,16 +87,16 @@ impl World {
             }
             let task = self
                 .planner
-                .look(self.now, &Arc::new(self.cluster.clone()), &self.liveness);
+                .check(self.now, &Arc::new(self.cluster.clone()), &self.liveness);
             task.and_then(PlannerTask::work)
                 .into_iter()
                 .for_each(|command| self.apply(command));
-            (0..2).for_each(|at| self.look(at));
+            (0..2).for_each(|at| self.check(at));
         }
     }
 
-    fn look(&mut self, at: usize) {
-        match self.scalers[at].look(self.now, at == self.leader, &self.cluster, &self.liveness) {
+    fn check(&mut self, at: usize) {
+        match self.scalers[at].check(self.now, at == self.leader, &self.cluster, &self.liveness) {
             Some(Action::Propose(command)) => self.apply(command),
             Some(Action::Drain(change_request)) => {
                 if let Ok(preview) = change_request.preview(&self.cluster, &self.liveness) {

@@ -232,7 +232,7 @@ fn a_member_keeps_its_name_and_place() {
         rack: "rack2".into(),
         ..member(1)
     };
-    assert_eq!(group.describe(1, moved), Err(Refusal::Unsound));
+    assert_eq!(group.describe(1, moved), Err(Refusal::Invalid));
     let stronger = Member {
         capacity: 9,
         ..member(1)
@@ -403,7 +403,7 @@ fn buckets_share_a_placement_until_one_changes_its_copies() {
     bucket.name = "wide".into();
     assert_eq!(
         create(&mut group, &bucket),
-        Err(Refusal::Unsound),
+        Err(Refusal::Invalid),
         "nobody has said where it is to be"
     );
 }

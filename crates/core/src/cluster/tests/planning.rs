@@ -67,7 +67,7 @@ impl World {
         for _ in 0..ms / TICK_MS {
             self.now = self.now.plus_ms(TICK_MS);
             let cluster = Arc::new(self.group.cluster.clone());
-            let task = self.planner.look(self.now, &cluster, &self.liveness);
+            let task = self.planner.check(self.now, &cluster, &self.liveness);
             self.liveness.voters = cluster.voters(&self.liveness.voters, |_| false, |_| false);
             (0..4).for_each(|_| self.step());
             if let Some(command) = task.and_then(|task| task.work())

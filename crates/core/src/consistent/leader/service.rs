@@ -278,7 +278,7 @@ impl Service {
             self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
         }
         self.steps_left -= 1;
-        let state = match self.database.go_on(given) {
+        let state = match self.database.advance(given) {
             Step::Get(name) => self.get(name, storage, site),
             Step::Scan(range) => self.scan(range, site),
             Step::Pause => {

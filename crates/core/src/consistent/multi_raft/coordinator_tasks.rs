@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use torc_txn::JobContext;
 use torc_txn::feed::FEED_LANGUAGE;
-use torc_txn::groups::{RecoveryAction, Map, Needs, Outgoing, Report, CoordinatorTask};
+use torc_txn::groups::{CoordinatorTask, Map, Needs, Outgoing, RecoveryAction, Report};
 
 use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
@@ -273,7 +273,7 @@ impl Groups {
         };
         let (now, bucket, background) = (site.now.time, running.bucket, running.background.clone());
         let (map, held_before) = (self.router.map(bucket), running.task.held_bytes() as u64);
-        let reports = map.map(|map| running.task.go_on(now.0 / 1_000, site.agreed_wall().0, map));
+        let reports = map.map(|map| running.task.advance(now.0 / 1_000, site.agreed_wall().0, map));
         let is_over = reports.is_none() || running.task.is_over();
         let held = if is_over { 0 } else { running.task.held_bytes() as u64 };
         let others = self.tasks.held_bytes - held_before;

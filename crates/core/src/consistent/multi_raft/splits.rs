@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_txn::groups::{RecoveryAction, CoordinatorTask};
+use torc_txn::groups::{CoordinatorTask, RecoveryAction};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
@@ -128,8 +128,8 @@ impl Groups {
                 database.set_replicated(is_replicated);
                 let own_bytes = database
                     .group_bytes()
-                    .map(|bytes| bytes.saturating_sub(database.kept_bytes()));
-                led.push((id, mapped.bucket, database.take_errands(), own_bytes));
+                    .map(|bytes| bytes.saturating_sub(database.retained_bytes()));
+                led.push((id, mapped.bucket, database.take_recovery_actions(), own_bytes));
             }
         }
         // A group is founded by its first call, which any of its replicas may make.
@@ -167,7 +167,7 @@ impl Groups {
             let background = BackgroundTask::Recovery(id, action.clone());
             let languages = self.settings.languages.only(language_of(bucket));
             self.begin_background_task(background, bucket, site, |map, context| {
-                CoordinatorTask::errand(map, context, languages, (id.0, children), action)
+                CoordinatorTask::recovery(map, context, languages, id.0, children, action)
             });
         }
     }
@@ -260,10 +260,12 @@ fn is_at_all_replicas(index: u64, raft_log: &RaftLog, site: &Site) -> bool {
 /// A transaction whose primary participant is lost is aborted.
 fn without_lost_groups(action: RecoveryAction, cluster: &Cluster) -> RecoveryAction {
     match action {
-        RecoveryAction::Ask { txn, home } if cluster.has_lost(GroupId(home)) => RecoveryAction::Abort(txn),
-        RecoveryAction::Tell { txn, mut others } => {
+        RecoveryAction::QueryOutcome { txn, primary } if cluster.has_lost(GroupId(primary)) => {
+            RecoveryAction::Abort(txn)
+        }
+        RecoveryAction::ResendCommit { txn, mut others } => {
             others.retain(|other| !cluster.has_lost(GroupId(*other)));
-            RecoveryAction::Tell { txn, others }
+            RecoveryAction::ResendCommit { txn, others }
         }
         other => other,
     }

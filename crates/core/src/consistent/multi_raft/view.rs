@@ -70,7 +70,8 @@ impl Groups {
             .or(group.map(|group| group.status_poll.voters()))
             .unwrap_or_default();
         let database = service.map(|service| &service.database);
-        let bytes = database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.kept_bytes())));
+        let bytes =
+            database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.retained_bytes())));
         GroupView {
             bucket,
             id,

@@ -5,7 +5,7 @@
 //! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
 //! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
 
-use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, Languages, JobContext, Step};
+use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, JobContext, Languages, Step};
 
 use crate::base::id::Token;
 use crate::base::limits::{JOB_MS_MAX, STALE_MS_MAX};
@@ -145,7 +145,7 @@ impl StaleReader {
                 database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
             }
             self.steps_left -= 1;
-            match database.go_on(given) {
+            match database.advance(given) {
                 Step::Get(name) => {
                     let key = records::key_of(raft_log.bucket(), &name);
                     running.state = State::Getting(records::get(key.clone(), site), key);

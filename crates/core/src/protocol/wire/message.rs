@@ -381,7 +381,7 @@ fn pack_refusal(reason: Refusal) -> u32 {
         Refusal::StaleSession => 4,
         Refusal::CannotStamp => 5,
         Refusal::DiskFull => 6,
-        Refusal::Stranger => 7,
+        Refusal::NotIntroduced => 7,
     }
 }
 
@@ -393,7 +393,7 @@ fn unpack_refusal(code: u32) -> Option<Refusal> {
         4 => Refusal::StaleSession,
         5 => Refusal::CannotStamp,
         6 => Refusal::DiskFull,
-        7 => Refusal::Stranger,
+        7 => Refusal::NotIntroduced,
         _ => return None,
     })
 }

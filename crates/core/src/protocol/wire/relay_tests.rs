@@ -35,7 +35,10 @@ fn framed(relay: &Relay) -> BytesMut {
 #[test]
 fn relay_frames_have_these_bytes_for_ever() {
     for (relay, bytes) in [
-        (request(Rights::Stranger), "0b000000d367265f02ea0107010107022f6101"),
+        (
+            request(Rights::Unauthenticated),
+            "0b000000d367265f02ea0107010107022f6101",
+        ),
         (request(Rights::Open), "0b0000002794764c02ea0107010107022f6102"),
         (request(Rights::Anonymous), "0b00000024171dbe02ea0107010107022f6103"),
         (

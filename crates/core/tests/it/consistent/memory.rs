@@ -51,7 +51,7 @@ impl Cluster {
 
     fn until_all_equal(&mut self, a: NodeId, b: NodeId) {
         self.run_until(|cluster| {
-            let is_caught_up = cluster.nodes[&a].groups().iter().all(|group| group.is_sound_here());
+            let is_caught_up = cluster.nodes[&a].groups().iter().all(|group| group.is_healthy_here());
             is_caught_up && cluster.disks[&a].records == cluster.disks[&b].records
         });
     }
@@ -116,7 +116,12 @@ fn snapshot_transfers_of_many_groups_take_turns_with_their_pages() {
     cluster.stalled.push(slow);
     cluster.bring_back(slow);
     cluster.flood(node, &buckets, 500, HELD_MAX + PAGE);
-    assert!(cluster.nodes[&slow].groups().iter().any(|group| !group.is_sound_here()));
+    assert!(
+        cluster.nodes[&slow]
+            .groups()
+            .iter()
+            .any(|group| !group.is_healthy_here())
+    );
     cluster.repair_disks();
     cluster.until_all_equal(slow, node);
 }

@@ -84,7 +84,7 @@ fn an_idle_group_notes_its_time_once_a_minute_and_holds_no_election() {
     let mut awake_seconds = 0;
     for _ in 0..200 {
         // The console asks as often.
-        idle.cluster.step(idle.followers[0], Input::LookAtGroups);
+        idle.cluster.step(idle.followers[0], Input::PollGroups);
         idle.cluster.run_for_ms(1_000);
         awake_seconds += usize::from(idle.quiescent() < 3);
     }

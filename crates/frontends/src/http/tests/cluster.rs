@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, LivenessView};
+use torc_core::cluster::{ChangeRequest, Cluster, Command, LivenessView, Member};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;

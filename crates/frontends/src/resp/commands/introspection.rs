@@ -2,7 +2,7 @@
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
-use torc_redis::{are_movable, key_positions as key_places};
+use torc_redis::{are_movable, key_positions};
 
 use crate::resp::matcher::keep_matching;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, SECURED, WRITE};
@@ -138,7 +138,7 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     if !spec.takes(args.len()) {
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }
-    let indexes = key_places(spec.name, spec.keys, &Vec::from_iter(args.words()))
+    let indexes = key_positions(spec.name, spec.keys, &Vec::from_iter(args.words()))
         .ok_or(Refused::of("ERR Invalid arguments specified for command"))?;
     if indexes.is_empty() && !are_movable(spec.name) {
         return Err(Refused::of("ERR The command has no key arguments"));

@@ -29,7 +29,7 @@ impl Connection {
         host: &mut dyn Host,
     ) -> Result<(&'static CommandSpec, Permit), Refused> {
         let rights = &host.identity().rights;
-        if matches!(rights, Rights::Stranger) {
+        if matches!(rights, Rights::Unauthenticated) {
             return self.admit_unauthenticated(args, bytes, host);
         }
         let is_open = matches!(rights, Rights::Open);
@@ -68,7 +68,10 @@ impl Connection {
         }
         let found = table::find(args.at(0));
         let needs_no_key = found.is_some_and(|spec| spec.needs == Needs::Nothing);
-        match allows(&Rights::Stranger, if needs_no_key { Need::Nothing } else { Need::Key }) {
+        match allows(
+            &Rights::Unauthenticated,
+            if needs_no_key { Need::Nothing } else { Need::Key },
+        ) {
             Ok(permit) => Ok((self.look_up(args, false)?, permit)),
             Err(denied) => {
                 // An unknown name is not logged: it may be a secret key in the wrong place.
@@ -80,7 +83,7 @@ impl Connection {
 
     /// Counts input that held no command towards an unauthenticated client's limit.
     pub(super) fn count_skipped(&mut self, bytes: usize, host: &dyn Host) {
-        if host.identity().rights == Rights::Stranger {
+        if host.identity().rights == Rights::Unauthenticated {
             self.session.unauthenticated_bytes += bytes;
         }
     }
@@ -89,7 +92,7 @@ impl Connection {
     /// limit. Returns true if it did.
     pub(super) fn close_if_unauthenticated_beyond_limit(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
         let is_over = self.session.unauthenticated_bytes.saturating_add(bytes) > UNAUTHENTICATED_BYTES_MAX
-            && host.identity().rights == Rights::Stranger;
+            && host.identity().rights == Rights::Unauthenticated;
         if is_over {
             host.on_denied("unknown", &Denied::Unauthenticated);
             self.close(too_much());

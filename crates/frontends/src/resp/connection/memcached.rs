@@ -54,7 +54,7 @@ impl Connection {
     }
 
     fn run_memcached(&mut self, line: &Bytes, mut data: Bytes, host: &mut dyn Host) {
-        let (is_unauthenticated, mut words) = (host.identity().rights == Rights::Stranger, words_of(line));
+        let (is_unauthenticated, mut words) = (host.identity().rights == Rights::Unauthenticated, words_of(line));
         let mut say = |text: &str| {
             self.session.steps += LOCAL_STEPS;
             self.answer(|writer| writer.out.extend_from_slice(text.as_bytes()));

@@ -26,7 +26,7 @@ fn keyless(rights: Rights) -> Client {
 }
 
 fn user(key: &str) -> Client {
-    let mut client = keyless(Rights::Stranger);
+    let mut client = keyless(Rights::Unauthenticated);
     assert_eq!(client.ask(&format!("AUTH {key}")), "+OK\r\n");
     client
 }
@@ -40,7 +40,7 @@ fn last_job(client: &Client) -> Job {
 
 #[test]
 fn an_unauthenticated_client_learns_nothing_and_none_of_its_words_come_back() {
-    keyless(Rights::Stranger).script(
+    keyless(Rights::Unauthenticated).script(
         "AUHT secret => -NOAUTH Authentication required.
          GET => -NOAUTH Authentication required.
          GEOADD secret => -NOAUTH Authentication required.
@@ -68,7 +68,7 @@ fn an_unauthenticated_client_is_closed_after_sixteen_kibibytes_of_whatever_kind(
         b"*2\r\n$4\r\nAUTH\r\n$99999999\r\n",
     ];
     for (input, piece) in inputs.into_iter().flat_map(|input| [(input, 100), (input, 20_000)]) {
-        let mut client = keyless(Rights::Stranger);
+        let mut client = keyless(Rights::Unauthenticated);
         input.chunks(piece).for_each(|piece| client.give(piece));
         let told = client.taken();
         assert!(

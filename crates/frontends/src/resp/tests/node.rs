@@ -278,7 +278,7 @@ impl Host for World {
 
     fn forget_identity(&mut self) {
         if self.identity.rights != Rights::Open {
-            self.identity = Identity::keyless(Rights::Stranger);
+            self.identity = Identity::keyless(Rights::Unauthenticated);
         }
     }
 

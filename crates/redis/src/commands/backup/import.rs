@@ -46,7 +46,7 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (after, ttl_ms) = if piece.is_last {
         (
             key.clone(),
-            (piece.expires_ms > 0).then(|| piece.expires_ms.saturating_sub(tx.moment().wall_ms)),
+            (piece.expires_ms > 0).then(|| piece.expires_ms.saturating_sub(tx.context().wall_ms)),
         )
     } else {
         (awaiting(piece.number + 1), Some(STAGING_TTL_MS))

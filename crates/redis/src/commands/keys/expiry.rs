@@ -54,7 +54,7 @@ impl Unit {
 
     /// The number at `words[at]` in milliseconds. Its date must fit 64 bits.
     pub(crate) fn parse(self, tx: &Tx, words: &[Bytes], at: usize) -> Result<i64> {
-        let fits = |ms: &i64| self.is_date || ms.checked_add_unsigned(tx.moment().wall_ms).is_some();
+        let fits = |ms: &i64| self.is_date || ms.checked_add_unsigned(tx.context().wall_ms).is_some();
         words[at]
             .integer()?
             .checked_mul(self.ms)
@@ -72,7 +72,7 @@ impl Unit {
         if self.is_date {
             expiry.wall_ms
         } else {
-            expiry.at_ms.saturating_sub(tx.moment().time_ms)
+            expiry.at_ms.saturating_sub(tx.context().time_ms)
         }
     }
 }
@@ -94,7 +94,7 @@ impl Deadline {
     }
 
     pub(crate) fn new(tx: &Tx, unit: Unit, ms: i64) -> Self {
-        match ms.saturating_sub_unsigned(if unit.is_date { tx.moment().wall_ms } else { 0 }) {
+        match ms.saturating_sub_unsigned(if unit.is_date { tx.context().wall_ms } else { 0 }) {
             ..=0 if !tx.keeps_expired() => Self::Past,
             ttl_ms => Self::At(tx.expiry_in(ttl_ms.max(0) as u64)),
         }

@@ -105,7 +105,7 @@ impl Listing<'_> {
 
     /// The place of the first expired key before which the listing is to end.
     fn first_expired(&self, tx: &Tx, records: &[(Name, Bytes)]) -> Option<u64> {
-        let (after, time_ms) = (self.ends_at_expired_after?, tx.moment().time_ms);
+        let (after, time_ms) = (self.ends_at_expired_after?, tx.context().time_ms);
         let is_expired = |record: &Bytes| Head::decode(record).is_some_and(|head| head.is_expired(time_ms));
         let expired = records.iter().filter(|(_, record)| is_expired(record));
         let mut places = expired.filter_map(|(name, _)| Some(names::split_head(name)?.0));
@@ -157,7 +157,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    tx.need_survey()?;
+    tx.need_all_groups()?;
     let mut listing = Listing {
         pattern: Some(&words[1]),
         ..Listing::default()
@@ -172,7 +172,7 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    tx.need_survey()?;
+    tx.need_all_groups()?;
     let (mut listing, mut pages) = (Listing::default(), 0);
     for mut cursor in [tx.random() % PLACES, 0] {
         while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {

@@ -23,7 +23,7 @@ const HELP: &[&str] = &[
 pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (invocation, (flags, lua)) = (Invocation::of(words)?, split(&words[1])?);
     let sha = sha_of(tx, &words[1]).await;
-    let may_keep = !tx.moment().is_full && tx.caller().is_none_or(|caller| caller.may_write());
+    let may_keep = !tx.context().is_full && tx.caller().is_none_or(|caller| caller.may_write());
     if may_keep && scripts::find(tx, &sha).await.is_none() {
         examine(tx, Goal::Check, lua.clone()).await?;
         scripts::keep(tx, Shelf::Evaluated, &sha, &words[1], invocation.first_key()).await?;
@@ -70,7 +70,7 @@ async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
     let ((_, lua), sha) = (split(text)?, sha_of(tx, text).await);
     match scripts::find(tx, &sha).await {
         Some((Shelf::Loaded, _)) => {}
-        None if tx.moment().is_full => return Err(Error::FULL),
+        None if tx.context().is_full => return Err(Error::FULL),
         None | Some((Shelf::Evaluated, _)) => {
             examine(tx, Goal::Check, lua).await?;
             scripts::keep(tx, Shelf::Loaded, &sha, text, None).await?;

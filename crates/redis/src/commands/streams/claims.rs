@@ -59,7 +59,7 @@ pub(crate) async fn xpending(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         if pending.id > high || rows.len() >= count {
             break;
         }
-        let idle_ms = tx.moment().wall_ms.saturating_sub(pending.delivered_ms);
+        let idle_ms = tx.context().wall_ms.saturating_sub(pending.delivered_ms);
         if idle_ms >= idle_ms_min {
             rows.push(row(tx, pending, idle_ms)?);
         }
@@ -111,7 +111,7 @@ async fn summary(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 pub(crate) async fn xclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut claim = Claim::begin(tx, words).await?;
     let ids = Vec::from_iter(words[5..].iter().map_while(|word| StreamId::parse(word, 0).ok()));
-    let (mut options, mut is_forced, now_ms) = (&words[5 + ids.len()..], false, tx.moment().wall_ms);
+    let (mut options, mut is_forced, now_ms) = (&words[5 + ids.len()..], false, tx.context().wall_ms);
     while let Some(name) = options.split_off_first() {
         let upper = name.shown().to_uppercase();
         let mut value = || options.split_off_first().ok_or_else(|| unknown(name));
@@ -218,7 +218,7 @@ impl<'a> Claim<'a> {
             stream,
             group,
             idle_ms_min,
-            delivered_ms: tx.moment().wall_ms,
+            delivered_ms: tx.context().wall_ms,
             deliveries: None,
             is_ids_only: false,
             taken: Vec::new(),
@@ -226,7 +226,7 @@ impl<'a> Claim<'a> {
     }
 
     fn is_due(&self, pending: &Pending) -> bool {
-        self.stream.tx.moment().wall_ms.saturating_sub(pending.delivered_ms) >= self.idle_ms_min
+        self.stream.tx.context().wall_ms.saturating_sub(pending.delivered_ms) >= self.idle_ms_min
     }
 
     /// Gives the entry at a rank of the stream to the consumer. `before` is its delivery count so far.
@@ -248,7 +248,7 @@ impl<'a> Claim<'a> {
     }
 
     async fn end(mut self) -> Result<Reply> {
-        self.consumer.seen_ms = self.stream.tx.moment().wall_ms;
+        self.consumer.seen_ms = self.stream.tx.context().wall_ms;
         if !self.taken.is_empty() {
             self.consumer.active_ms = Some(self.consumer.seen_ms);
         }

@@ -153,7 +153,7 @@ pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .group
         .ok_or(Error::fixed("ERR Missing GROUP option for XREADGROUP"))?;
     request.check_keys()?;
-    let (mut found, now_ms) = (Vec::new(), tx.moment().wall_ms);
+    let (mut found, now_ms) = (Vec::new(), tx.context().wall_ms);
     for (key, id) in request.keys.iter().zip(request.ids) {
         let (mut stream, mut group) = open(tx, key, group, " in XREADGROUP with GROUP option").await?;
         let mut consumer = stream.join(&group, consumer).await?;
@@ -184,7 +184,7 @@ async fn deliver(
     if newer.is_empty() {
         return Ok(None);
     }
-    let (mut entries, counts, now_ms) = (Vec::new(), Counts::of(stream).await?, stream.tx.moment().wall_ms);
+    let (mut entries, counts, now_ms) = (Vec::new(), Counts::of(stream).await?, stream.tx.context().wall_ms);
     for rank in newer.take(request.count as usize) {
         let ListedEntry { id, reply } = entry(stream, rank).await?;
         (group.entries_read, group.last) = (counts.read_after(group, id), id);
@@ -206,7 +206,7 @@ async fn deliver_again(
     mut after: StreamId,
     count: u64,
 ) -> Result<Vec<Reply>> {
-    let (mut entries, now_ms) = (Vec::new(), stream.tx.moment().wall_ms);
+    let (mut entries, now_ms) = (Vec::new(), stream.tx.context().wall_ms);
     while let Some(from) = after.next().filter(|_| (entries.len() as u64) < count)
         && let Some(pending) = stream.next_pending(group, consumer.pending(), from).await?
     {

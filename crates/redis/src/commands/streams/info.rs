@@ -170,7 +170,7 @@ async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply>
 }
 
 async fn consumers(stream: &mut Collection<'_>, group: &Group, full: Option<u64>) -> Result<Reply> {
-    let (now_ms, mut described) = (stream.tx.moment().wall_ms, Vec::new());
+    let (now_ms, mut described) = (stream.tx.context().wall_ms, Vec::new());
     let (since, never) = (|ms: u64| Reply::unsigned(now_ms.saturating_sub(ms)), Reply::Integer(-1));
     for rank in stream.listed(group.consumers(), &Bytes::new()).await? {
         let consumer = stream.consumer_at(rank).await?;

@@ -43,7 +43,7 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options, rest) = Options::parse(words)?;
     let allowed = rest
         .first()
-        .map(|id| allowed_ids(id, tx.moment().wall_ms))
+        .map(|id| allowed_ids(id, tx.context().wall_ms))
         .transpose()?;
     options.check()?;
     let allowed = allowed.filter(|_| rest.len() >= 3 && rest.len() % 2 == 1);

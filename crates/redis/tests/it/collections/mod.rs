@@ -61,7 +61,7 @@ fn a_command_waits_for_the_signal_that_new_elements_give() {
         ),
     ] {
         let mut memory = Memory::new(None);
-        memory.moment.may_wait = true;
+        memory.context.may_wait = true;
         run(&mut memory, "sadd set x");
         run(&mut memory, "xadd s 1 f v");
         assert_eq!(wait_of(&words(waiter)), Some(1500));
@@ -100,7 +100,7 @@ fn a_huge_count_meets_the_limit_of_memory_and_pauses_on_its_way() {
 #[test]
 fn a_command_with_an_element_that_is_too_long_writes_nothing() {
     let mut memory = Memory::new(None);
-    memory.moment.value_bytes_max = 4;
+    memory.context.value_bytes_max = 4;
     for line in [
         "rpush k a 12345",
         "hset k a b c 12345",

@@ -9,14 +9,14 @@ const HOUR_MS: u64 = 3_600_000;
 fn a_field_lives_for_its_ttl_whatever_the_calendar_does_and_also_after_a_split() {
     let mut bucket = Bucket::of_one_group();
     tell(&mut bucket.groups[0], "HSET a f 1; HPEXPIRE a 1000 FIELDS 1 f -> 1 [1]");
-    bucket.change(|moment| moment.wall_ms += HOUR_MS);
+    bucket.change(|context| context.wall_ms += HOUR_MS);
     bucket.split(|_| {});
     let child = &mut bucket.groups[1];
     child.pass(1_000);
     child.sweep();
     tell(child, "HGET a f; HPTTL a FIELDS 1 f -> 1 [0]");
     child.change_leader();
-    child.moment.wall_ms -= 2 * HOUR_MS;
+    child.context.wall_ms -= 2 * HOUR_MS;
     child.pass(1);
     child.sweep();
     assert_eq!(records_in(child, b'H'), 0);
@@ -53,12 +53,12 @@ fn a_field_keeps_its_ttl_in_a_group_with_another_time() {
     bucket.ask("HSET a f 1 g 2 lasting 3");
     bucket.ask("HPEXPIRE a 1000 FIELDS 2 f g");
     // The first group starts its calendar an hour later, and its time is ahead.
-    bucket.change(|moment| moment.wall_ms += HOUR_MS);
-    bucket.groups[0].moment.time_ms += 500_000;
+    bucket.change(|context| context.wall_ms += HOUR_MS);
+    bucket.groups[0].context.time_ms += 500_000;
     assert_eq!(bucket.ask("COPY a b"), "1");
     assert_eq!(bucket.ask("RENAME a c"), "OK");
     assert_eq!(bucket.ask("RENAME c d"), "OK");
-    bucket.change(|moment| moment.wall_ms += HOUR_MS);
+    bucket.change(|context| context.wall_ms += HOUR_MS);
     for (group, key) in bucket.groups.iter_mut().zip(["b", "d"]) {
         group.pass(1_000);
         assert_eq!(ask(group, &format!("HLEN {key}")), "3");
@@ -72,7 +72,7 @@ fn a_field_keeps_its_ttl_in_a_group_with_another_time() {
 #[test]
 fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
     let mut group = Bucket::of_one_group().groups.remove(0);
-    group.moment.has_split_recovery = false;
+    group.context.has_split_recovery = false;
     tell(&mut group, "HSET a old 1 new 2; HPEXPIRE a 1000 FIELDS 1 old -> 2 [1]");
     let root = group.records.iter().find(|(name, _)| name[2] == b'R');
     assert_eq!(
@@ -81,9 +81,9 @@ fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
         "every release reads that version"
     );
     group.pass(400);
-    group.moment.has_split_recovery = true;
+    group.context.has_split_recovery = true;
     tell(&mut group, "HPEXPIRE a 1000 FIELDS 1 new -> [1]");
-    group.moment.wall_ms += HOUR_MS;
+    group.context.wall_ms += HOUR_MS;
     tell(&mut group, "HPTTL a FIELDS 2 old new -> [600 1000]");
 }
 
@@ -91,9 +91,9 @@ fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
 fn a_field_from_the_backup_of_a_group_that_had_an_outage_expires_at_its_date() {
     let [mut old, mut new] = [(); 2].map(|()| Bucket::of_one_group().groups.remove(0));
     tell(&mut old, "HSET a f 1 g 2; HPEXPIRE a 1000 FIELDS 1 f -> 2 [1]");
-    old.moment.wall_ms += HOUR_MS;
+    old.context.wall_ms += HOUR_MS;
     tell(&mut old, "HPEXPIRE a 1000 FIELDS 1 f -> [1]");
-    new.moment.wall_ms = old.moment.wall_ms;
+    new.context.wall_ms = old.context.wall_ms;
     let data = old.records.iter().filter(|(name, _)| torc_txn::names::is_data(name));
     new.records
         .extend(data.map(|(name, record)| (name.clone(), record.clone())));

@@ -9,7 +9,7 @@ mod trims;
 use std::rc::Rc;
 
 use torc_redis::{Job, Memory, Redis, RedisReplies};
-use torc_txn::groups::{Map, Needs, Report, CoordinatorTask};
+use torc_txn::groups::{CoordinatorTask, Map, Needs, Report};
 use torc_txn::slots::{SLOTS, SlotRange};
 use torc_txn::{Ending, JobContext, Split};
 
@@ -27,7 +27,7 @@ impl Bucket {
     fn of_one_group() -> Self {
         let mut group = Memory::new(None);
         let slots = SlotRange::ALL;
-        (group.moment.split, group.moment.has_split_recovery) = (Some(Split { salt: 1, slots }), true);
+        (group.context.split, group.context.has_split_recovery) = (Some(Split { salt: 1, slots }), true);
         group.sweep();
         Self {
             groups: vec![group],
@@ -43,27 +43,27 @@ impl Bucket {
 
     /// `between` gets the parent after each call.
     fn split(&mut self, mut between: impl FnMut(&mut Memory)) {
-        let (mut child, moment) = (Memory::new(None), self.groups[0].moment);
+        let (mut child, context) = (Memory::new(None), self.groups[0].context);
         let with_slots = |first, end| {
             let slots = SlotRange { first, end };
             Some(Split { salt: 1, slots })
         };
-        child.moment = JobContext {
+        child.context = JobContext {
             split: with_slots(0, 0),
             time_ms: 77,
-            ..moment
+            ..context
         };
         self.groups.push(child);
-        let routine = CoordinatorTask::split(self.map.clone(), moment, 0, 1, MIDDLE);
-        let reports = self.drive(routine, |groups| between(&mut groups[0]));
+        let task = CoordinatorTask::split(self.map.clone(), context, 0, 1, MIDDLE);
+        let reports = self.drive(task, |groups| between(&mut groups[0]));
         assert!(matches!(reports.last(), Some(Report::Split)), "{reports:?}");
-        self.groups[0].moment.split = with_slots(0, MIDDLE);
-        self.groups[1].moment.split = with_slots(MIDDLE, SLOTS);
+        self.groups[0].context.split = with_slots(0, MIDDLE);
+        self.groups[1].context.split = with_slots(MIDDLE, SLOTS);
         self.map = Rc::new(Map::new([(0, 0), (MIDDLE, 1)], false));
     }
 
     fn change(&mut self, change: impl Fn(&mut JobContext)) {
-        self.groups.iter_mut().for_each(|group| change(&mut group.moment));
+        self.groups.iter_mut().for_each(|group| change(&mut group.context));
     }
 
     /// Runs one command at a coordinator.
@@ -73,20 +73,20 @@ impl Bucket {
 
     /// `between` gets the groups after each call.
     fn run(&mut self, job: Job, between: impl FnMut(&mut [Memory])) -> String {
-        let (map, moment, languages) = (self.map.clone(), self.groups[0].moment, Redis::default().into());
-        let routine = CoordinatorTask::transaction(map, moment, languages, (job, Needs::default()), None, (0, 1_000));
-        match self.drive(routine, between).pop() {
+        let (map, context, languages) = (self.map.clone(), self.groups[0].context, Redis::default().into());
+        let task = CoordinatorTask::transaction(map, context, languages, (job, Needs::default()), None, (0, 1_000));
+        match self.drive(task, between).pop() {
             Some(Report::Answer(replies)) => shown(&replies.decode().expect("replies")),
             other => panic!("{other:?} is no answer"),
         }
     }
 
     /// Runs a coordinator task to its end while no time passes, and returns its reports other than calls.
-    fn drive(&mut self, mut routine: CoordinatorTask, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
+    fn drive(&mut self, mut task: CoordinatorTask, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
         let (mut reports, mut now_ms) = (Vec::new(), 0);
-        while !routine.is_over() {
+        while !task.is_over() {
             assert!(now_ms < 1_000, "it does not end");
-            for report in routine.go_on(now_ms, self.groups[0].moment.wall_ms, &self.map) {
+            for report in task.advance(now_ms, self.groups[0].context.wall_ms, &self.map) {
                 let Report::Call(call) = report else {
                     reports.push(report);
                     continue;
@@ -95,11 +95,11 @@ impl Bucket {
                 let Ending::Answered(replies) = self.groups[call.group as usize].call(&job).ending else {
                     panic!("no call waits");
                 };
-                call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
+                call.number.inspect(|number| task.on_answer(*number, Some(&replies)));
                 between(&mut self.groups);
             }
-            if routine.due_ms() < u64::MAX {
-                now_ms = routine.due_ms();
+            if task.due_ms() < u64::MAX {
+                now_ms = task.due_ms();
             }
         }
         reports

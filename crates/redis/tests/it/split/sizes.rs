@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use torc_redis::Memory;
 use torc_redis::notifications::parse_events;
-use torc_txn::groups::{Report, CoordinatorTask};
-use torc_txn::names::{Owner, owner_of as home_of};
+use torc_txn::groups::{CoordinatorTask, Report};
+use torc_txn::names::{Owner, owner_of};
 use torc_txn::{Eviction, Size};
 
 use super::{Bucket, MIDDLE};
@@ -15,7 +15,7 @@ const BYTES_MAX: u64 = 40_000;
 
 fn cache(mut bucket: Bucket, eviction: Eviction) -> Bucket {
     let bytes_max = BYTES_MAX;
-    bucket.change(|moment| moment.size = Size { bytes_max, eviction });
+    bucket.change(|context| context.size = Size { bytes_max, eviction });
     bucket
 }
 
@@ -32,7 +32,7 @@ fn fill(group: &mut Memory, prefix: &str, numbers: Range<usize>) {
 /// The bytes of the keys that the first group has in the lower slots, and the second in the upper ones.
 fn stored(bucket: &Bucket) -> [u64; 2] {
     [0, 1].map(|place| {
-        let is_own = |name: &[u8]| matches!(home_of(name), Owner::Slot(slot) if usize::from(slot / MIDDLE) == place);
+        let is_own = |name: &[u8]| matches!(owner_of(name), Owner::Slot(slot) if usize::from(slot / MIDDLE) == place);
         let records = bucket.groups[place].records.iter();
         let own = records.filter(|(name, _)| matches!(name[..], [0, 1, b'E' | b'H', ..]) && is_own(name));
         own.map(|(name, record)| (name.len() + record.len()) as u64).sum()
@@ -70,12 +70,12 @@ fn the_records_of_slots_that_have_left_neither_count_nor_are_evicted() {
         (Eviction::AllKeysLru, false),
     ] {
         let mut bucket = cache(Bucket::of_one_group(), eviction);
-        bucket.change(|moment| moment.has_split_recovery = keeps_copy);
+        bucket.change(|context| context.has_split_recovery = keeps_copy);
         fill(&mut bucket.groups[0], "key", 0..200);
         // It grows behind the copy, until its slot is locked.
         bucket.split(|parent| drop(parent.call(&pipeline("APPEND a 0123456789"))));
         let left = |bucket: &Bucket| {
-            let is_upper = |name: &&bytes::Bytes| matches!(home_of(name), Owner::Slot(slot) if slot >= MIDDLE);
+            let is_upper = |name: &&bytes::Bytes| matches!(owner_of(name), Owner::Slot(slot) if slot >= MIDDLE);
             bucket.groups[0].records.keys().filter(is_upper).count()
         };
         let left_before = left(&bucket);
@@ -130,7 +130,7 @@ fn clients_hear_of_the_keys_that_a_transaction_has_evicted() {
     let mut bucket = Bucket::of_two_groups();
     bucket.ask(&format!("SET a {}", "x".repeat(BYTES_MAX as usize)));
     let mut bucket = cache(bucket, Eviction::AllKeysLru);
-    bucket.change(|moment| (moment.events, moment.databases) = (parse_events(b"Ee").expect("letters"), 1));
+    bucket.change(|context| (context.events, context.databases) = (parse_events(b"Ee").expect("letters"), 1));
     assert_eq!(bucket.ask("MSET b 1 d 1"), "OK");
     let published = bucket.groups[1].sweep_once().published;
     assert_eq!(published, [("__keyevent@0__:evicted".into(), "a".into())]);
@@ -145,8 +145,8 @@ fn a_cache_is_not_split_where_a_half_would_lose_the_room_for_its_keys() {
             .for_each(|prefix| fill(&mut bucket.groups[0], prefix, 0..140));
         // With tags, the upper half would have more than half of the slots and a quarter of the bytes.
         (0..100).for_each(|number| drop(ask(&mut bucket.groups[0], &format!("DEL {{c}}{number}"))));
-        let routine = CoordinatorTask::measure(bucket.map.clone(), bucket.groups[0].moment, 0);
-        let reports = bucket.drive(routine, |_| {});
+        let task = CoordinatorTask::measure(bucket.map.clone(), bucket.groups[0].context, 0);
+        let reports = bucket.drive(task, |_| {});
         assert!(
             matches!(
                 (&reports[..], is_split),
@@ -213,7 +213,7 @@ fn while_a_lock_holds_up_deleted_elements_nothing_is_evicted_in_vain() {
             calls += 1;
             // After the second group's lock.
             if calls == 2 {
-                groups[1].moment.size = size;
+                groups[1].context.size = size;
                 groups[1].sweep_once();
             }
         });

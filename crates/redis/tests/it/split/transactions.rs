@@ -28,7 +28,7 @@ fn an_absent_key_counts_as_changed_only_if_it_was_deleted_itself() {
 #[test]
 fn beside_an_older_release_a_deletion_is_not_missed() {
     let mut bucket = Bucket::of_two_groups();
-    bucket.change(|moment| moment.has_split_recovery = false);
+    bucket.change(|context| context.has_split_recovery = false);
     let revision = bucket.ask("TORC.WATCH b").parse().expect("a revision");
     ask(&mut bucket.groups[0], "SET b 1; DEL b");
     let job = job(JobBuilder::transaction(&[(Bytes::from("b"), revision)]), "SET a 1");
@@ -38,7 +38,7 @@ fn beside_an_older_release_a_deletion_is_not_missed() {
 #[test]
 fn one_group_takes_as_many_writes_of_a_transaction_as_a_job_may_have() {
     let mut bucket = Bucket::of_two_groups();
-    bucket.change(|moment| moment.limits = JobLimits::LARGE);
+    bucket.change(|context| context.limits = JobLimits::LARGE);
     let mut write = |mebibytes: usize| {
         let fill = |number| format!("; SETRANGE {{a}}{mebibytes}:{number} 1048575 x");
         let commands = format!("SET b 1{}", String::from_iter((0..mebibytes).map(fill)));

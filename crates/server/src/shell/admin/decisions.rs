@@ -34,7 +34,7 @@ pub async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> b
 }
 
 fn lack_of_majority(node: &Node) -> Option<Problem> {
-    Problem::of_group(node.ring().cluster(), &node.survey())
+    Problem::of_group(node.ring().cluster(), &node.liveness_view())
 }
 
 /// Fails if no majority of the cluster group is in reach. Nothing has been proposed yet, so the client knows that

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Refusal, LivenessView};
+use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
 use torc_core::model::bucket::POOL_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
@@ -28,9 +28,13 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();
     if let Order::Plan(change_request) | Order::Change(change_request, _) = &order {
-        let is_known = |node: &Node| change_request.in_doubt(node.ring().cluster(), &node.survey()).is_none();
+        let is_known = |node: &Node| {
+            change_request
+                .in_doubt(node.ring().cluster(), &node.liveness_view())
+                .is_none()
+        };
         until(shell, DOUBT_TIME_MAX, |node| {
-            is_known(node) || !node.survey().can_decide()
+            is_known(node) || !node.liveness_view().can_decide()
         })
         .await;
     }
@@ -91,16 +95,16 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         .await
         .map(done),
         Order::Plan(change_request) => {
-            let (_, plan) = compute_off_thread(shell, move |cluster, survey| {
-                preview(&change_request, cluster, survey, rate)
+            let (_, plan) = compute_off_thread(shell, move |cluster, liveness| {
+                preview(&change_request, cluster, liveness, rate)
             })
             .await?;
             Ok(HttpReply::document(&plan))
         }
         Order::Change(change_request, epoch) => {
-            let make = move |cluster: &Cluster, survey: &LivenessView| {
+            let make = move |cluster: &Cluster, liveness: &LivenessView| {
                 epoch.map_or(Ok(()), |epoch| cluster.expect(epoch))?;
-                preview(&change_request, cluster, survey, rate)
+                preview(&change_request, cluster, liveness, rate)
             };
             let (_, plan) = change(shell, make).await?;
             Ok(HttpReply::document(&plan))
@@ -115,12 +119,12 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
 fn preview(
     change_request: &ChangeRequest,
     cluster: &Cluster,
-    survey: &LivenessView,
+    liveness: &LivenessView,
     rate: u64,
 ) -> Result<(Command, PlanView), Problem> {
-    let preview = change_request.preview(cluster, survey);
+    let preview = change_request.preview(cluster, liveness);
     let preview = preview.map_err(|objection| Problem::of_objection(objection, cluster))?;
-    let plan = PlanView::of(&preview, cluster, survey, rate);
+    let plan = PlanView::of(&preview, cluster, liveness, rate);
     Ok((preview.command, plan))
 }
 
@@ -144,10 +148,10 @@ async fn compute_off_thread<T: Send + 'static>(
 ) -> Result<T, Problem> {
     let turn = PLANNER.acquire().await;
     let cluster = Arc::clone(shell.shared.ring().cluster());
-    let survey = shell.engine.borrow().node().survey();
+    let liveness = shell.engine.borrow().node().liveness_view();
     let result = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        work(&cluster, &survey)
+        work(&cluster, &liveness)
     });
     let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
     result.await.map_err(failed)?

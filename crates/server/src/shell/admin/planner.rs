@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use torc_core::cluster::{PlannerTask, Planner};
+use torc_core::cluster::{Planner, PlannerTask};
 
 use crate::shell::state::Shell;
 
@@ -32,5 +32,9 @@ fn next_step(shell: &Shell, planner: &mut Planner) -> Option<PlannerTask> {
         *planner = Planner::default();
         return None;
     }
-    planner.look(shell.shared.clock.now().time, node.ring().cluster(), &node.survey())
+    planner.check(
+        shell.shared.clock.now().time,
+        node.ring().cluster(),
+        &node.liveness_view(),
+    )
 }

@@ -11,7 +11,7 @@ const POLL_TIME: Duration = Duration::from_millis(100);
 /// asking.
 pub async fn refresh_groups(shell: &Shell) {
     let groups = shell.engine.borrow().node().groups();
-    if groups.iter().any(|group| group.is_founded && !group.is_sound_here()) {
+    if groups.iter().any(|group| group.is_founded && !group.is_healthy_here()) {
         poll_replica_status(shell).await;
     }
 }

@@ -28,8 +28,8 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
     let is_clear = |node: &Node| {
         // Voters that have lost their disks answer too, so a reachable majority proves nothing. A voter therefore waits
         // until it knows a leader, or knows that there is none.
-        let (survey, knows_leader) = (node.survey(), node.group().leader().is_some());
-        node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
+        let (liveness, knows_leader) = (node.liveness_view(), node.group().leader().is_some());
+        node.rescue_plan().is_ok() || (liveness.can_decide() && (knows_leader || !liveness.voters.contains(&node.id())))
     };
     until(shell, LEADERLESS_TIME_MAX, is_clear).await;
     let stopped = stopped_groups(shell).await;

@@ -104,7 +104,7 @@ pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
         // This list shows where keys can be overheard, so only a client with a key gets it.
         lacking: match rights {
             Rights::Granted(_) => security.insecure_clients.list(),
-            Rights::Stranger | Rights::Open | Rights::Anonymous => Vec::new(),
+            Rights::Unauthenticated | Rights::Open | Rights::Anonymous => Vec::new(),
         },
     }
 }

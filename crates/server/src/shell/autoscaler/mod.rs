@@ -41,7 +41,12 @@ pub(crate) async fn drive(shell: Rc<Shell>) {
 fn next_step(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
     let engine = shell.engine.borrow();
     let (node, now) = (engine.node(), shell.shared.clock.now().time);
-    let action = scaler.look(now, node.group().is_leading(), node.ring().cluster(), &node.survey());
+    let action = scaler.check(
+        now,
+        node.group().is_leading(),
+        node.ring().cluster(),
+        &node.liveness_view(),
+    );
     let (state, mut scaling) = (scaler.state(), shell.scaling.borrow_mut());
     if scaling.state.replace(state) != Some(state) {
         let (_, description) = describe(shell, state);
@@ -54,8 +59,8 @@ fn next_step(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
 }
 
 async fn drain(shell: &Shell, change_request: ChangeRequest) {
-    let (ring, survey) = (shell.shared.ring(), shell.engine.borrow().node().survey());
-    match tokio::task::spawn_blocking(move || change_request.preview(ring.cluster(), &survey)).await {
+    let (ring, liveness) = (shell.shared.ring(), shell.engine.borrow().node().liveness_view());
+    match tokio::task::spawn_blocking(move || change_request.preview(ring.cluster(), &liveness)).await {
         Ok(Ok(preview)) if !shell.shared.is_draining() => shell.engine.borrow_mut().propose(preview.command),
         Ok(Ok(_)) => {}
         Ok(Err(objection)) => tracing::warn!(?objection, "autoscaler: all nodes stay: there is no plan for fewer"),

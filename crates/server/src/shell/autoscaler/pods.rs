@@ -99,9 +99,9 @@ fn handed_over(shell: &Shell, cluster: &Cluster) -> Vec<NodeId> {
     if !cluster.living().any(|(_, member)| member.is_leaving()) {
         return Vec::new();
     }
-    let survey = shell.engine.borrow().node().survey();
-    let mut nodes = cluster.dismissible(&survey);
-    nodes.retain(|node| !survey.dead.contains(node));
+    let liveness = shell.engine.borrow().node().liveness_view();
+    let mut nodes = cluster.dismissible(&liveness);
+    nodes.retain(|node| !liveness.dead.contains(node));
     nodes
 }
 

@@ -74,7 +74,7 @@ async fn follow(shell: &Shell, begun: &Job) {
             (seen, seen_at) = (state, Instant::now());
         }
         let (dead, idle_ms) = (
-            shell.engine.borrow().node().survey().dead,
+            shell.engine.borrow().node().liveness_view().dead,
             seen_at.elapsed().as_millis() as u64,
         );
         let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();

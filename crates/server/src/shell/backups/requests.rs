@@ -166,7 +166,7 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore,
         bytes: (packed_bytes, bytes),
         notes,
     } = planned.await?.ok_or_else(in_future)?;
-    let usage = shell.engine.borrow().node().survey().usage;
+    let usage = shell.engine.borrow().node().liveness_view().usage;
     let free_bytes = usage
         .values()
         .map(|usage| usage.free_bytes)

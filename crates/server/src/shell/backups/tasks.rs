@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use torc_backup::restore::{self, Step};
 use torc_backup::{Error, Result, Worker, save, verify};
-use torc_core::cluster::backups::{Job, JobChange, JobKind, TaskProgress, TEXT_BYTES_MAX};
+use torc_core::cluster::backups::{Job, JobChange, JobKind, TEXT_BYTES_MAX, TaskProgress};
 use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::POOL;
 use torc_frontends::http::{Code, Order, Problem};

@@ -63,7 +63,7 @@ impl Caller {
         let stays = new.is_some();
         let old = self
             .identity
-            .replace(Rc::new(new.unwrap_or(Identity::keyless(Rights::Stranger))));
+            .replace(Rc::new(new.unwrap_or(Identity::keyless(Rights::Unauthenticated))));
         if stays { Ok(()) } else { Err(old) }
     }
 }
@@ -77,7 +77,7 @@ impl Security {
     /// already.
     pub fn identify(&self, client: &Rc<Client>, identity: Identity) {
         let caller = &client.caller;
-        let is_unauthenticated = identity.rights == Rights::Stranger;
+        let is_unauthenticated = identity.rights == Rights::Unauthenticated;
         caller.identity.replace(Rc::new(identity));
         if !is_unauthenticated {
             return caller.stop_authentication_timer();
@@ -129,7 +129,7 @@ impl Security {
             return;
         }
         let user = match who.rights {
-            Rights::Open | Rights::Stranger => return,
+            Rights::Open | Rights::Unauthenticated => return,
             Rights::Anonymous => None,
             Rights::Granted(_) => Some(who.user.clone()),
         };

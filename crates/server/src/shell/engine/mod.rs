@@ -26,9 +26,9 @@ use torc_core::model::command::{Command, Options, Request};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
 use torc_core::node::Node;
+use torc_core::protocol::client_registry::Change;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
-use torc_core::protocol::client_registry::Change;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;
@@ -264,7 +264,7 @@ impl Engine {
     /// Updates the topology that clients are given.
     pub fn refresh_topology(&mut self) {
         self.begin_turn();
-        self.step(Input::LookAtClients);
+        self.step(Input::CheckClients);
     }
 
     /// Handles a peer's message. Its reads wait while earlier replies to it are still queued.
@@ -326,7 +326,7 @@ impl Engine {
     /// Asks the replicas of all consistent buckets for their status. Their answers come later.
     pub fn poll_groups(&mut self) {
         self.begin_turn();
-        self.step(Input::LookAtGroups);
+        self.step(Input::PollGroups);
     }
 
     /// Asks the cluster group for a decision. The proposal may get lost.

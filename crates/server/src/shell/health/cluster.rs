@@ -28,7 +28,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         );
         report.add(table::CLOCK_OFF.found(format!("the clock is {seconds} s {side} the other nodes'")));
     }
-    if !node.survey().can_decide() {
+    if !node.liveness_view().can_decide() {
         let cause = "no majority of the cluster group is in reach: members, buckets and users can't change";
         report.add(table::NO_MAJORITY.found(cause));
     }

@@ -60,6 +60,6 @@ fn read(shell: &Shell) -> Reading {
         changes_dropped: stats.dropped_changes,
         log_lines_dropped: crate::logging::dropped_lines(),
         handshakes_refused: shared.security.refusals_in_a_row(),
-        doubts_itself: node.patience() > 1.0,
+        doubts_itself: node.timeout_factor() > 1.0,
     }
 }

@@ -131,7 +131,7 @@ fn uptime_ms(shell: &Shell) -> u64 {
 /// Adds the metric `torc_finding`: a series of 1 for each finding and subject, and one of 0 for each kind that has
 /// none.
 pub fn expose(shell: &Shell, exposition: &mut Exposition) {
-    let findings = report(shell, &Rights::Stranger).findings;
+    let findings = report(shell, &Rights::Unauthenticated).findings;
     let mut series = Vec::new();
     for kind in table::ALL.iter().filter(|kind| kind.source != Source::Doctor) {
         let labels: Labels = vec![("finding", kind.name.into()), ("severity", kind.severity.to_string())];

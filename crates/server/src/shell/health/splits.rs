@@ -13,9 +13,9 @@ use torc_frontends::http::api::Finding;
 use crate::shell::engine::notices::name;
 
 pub(super) fn findings(node: &Node) -> Vec<Finding> {
-    let (ring, survey) = (node.ring(), node.survey());
+    let (ring, liveness) = (node.ring(), node.liveness_view());
     let found = |group: &GroupView| {
-        let (kind, why) = obstacle(group, &survey, ring)?;
+        let (kind, why) = obstacle(group, &liveness, ring)?;
         let (bucket, slots) = (ring.catalog().bucket(group.bucket)?.label(), group.slots?);
         let finding = kind.found(format!("bucket '{bucket}' (slots {slots}) {why}"));
         Some(
@@ -27,15 +27,15 @@ pub(super) fn findings(node: &Node) -> Vec<Finding> {
     node.groups().iter().filter_map(found).collect()
 }
 
-fn obstacle(group: &GroupView, survey: &LivenessView, ring: &Ring) -> Option<(&'static Kind, String)> {
+fn obstacle(group: &GroupView, liveness: &LivenessView, ring: &Ring) -> Option<(&'static Kind, String)> {
     if group.awaits_reconciling {
         let why = "serves no client until it has been reconciled with the other groups";
         return Some((&table::GROUP_UNRECONCILED, why.into()));
     }
     let size = HumanBytes(group.bytes.unwrap_or(0));
-    let away = group.replicas.iter().filter(|replica| survey.away.contains(replica));
+    let away = group.replicas.iter().filter(|replica| liveness.away.contains(replica));
     let away = Vec::from_iter(away.map(|replica| name(ring, *replica))).join(", ");
-    let is_full = |leader: &NodeId| survey.full.contains(leader);
+    let is_full = |leader: &NodeId| liveness.full.contains(leader);
     match group.oversize {
         Some(Oversize::Slot(slot)) => {
             let why = format!("has {size}, most of it in slot {slot}, which no split can divide");
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn a_full_disk_the_limit_of_groups_and_a_rescue_are_findings() {
         let cluster = Cluster::found(7, 16, vec![Member::named("n1")], Bucket::initial());
-        let (ring, mut survey) = (Ring::of(cluster.into()), LivenessView::default());
+        let (ring, mut liveness) = (Ring::of(cluster.into()), LivenessView::default());
         let mut group = GroupView {
             bucket: BucketId(3),
             id: GroupId(4),
@@ -96,19 +96,19 @@ mod tests {
             awaits_reconciling: false,
             locks: 0,
         };
-        let told = |group: &GroupView, survey: &LivenessView| {
-            obstacle(group, survey, &ring).map(|(kind, why)| format!("{}: {why}", kind.name))
+        let told = |group: &GroupView, liveness: &LivenessView| {
+            obstacle(group, liveness, &ring).map(|(kind, why)| format!("{}: {why}", kind.name))
         };
-        assert_eq!(told(&group, &survey), None);
-        survey.full.insert(NodeId(1));
+        assert_eq!(told(&group, &liveness), None);
+        liveness.full.insert(NodeId(1));
         let full = "split_blocked: can't be split off: the disk of n1 is full";
-        assert_eq!(told(&group, &survey).as_deref(), Some(full));
+        assert_eq!(told(&group, &liveness).as_deref(), Some(full));
         group.is_filling = false;
-        assert_eq!(told(&group, &survey), None);
+        assert_eq!(told(&group, &liveness), None);
         group.oversize = Some(Oversize::TooManyGroups);
         let limit = "split_blocked: has 8.00 GiB, and can't split: a cluster may have 4096 groups";
-        assert_eq!(told(&group, &survey).as_deref(), Some(limit));
+        assert_eq!(told(&group, &liveness).as_deref(), Some(limit));
         group.awaits_reconciling = true;
-        assert!(told(&group, &survey).is_some_and(|told| told.starts_with("group_unreconciled: ")));
+        assert!(told(&group, &liveness).is_some_and(|told| told.starts_with("group_unreconciled: ")));
     }
 }

@@ -36,7 +36,7 @@ pub fn action(head: &Parts) -> String {
 /// # Errors
 /// 401 or 403. The refusal is in the audit log.
 pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {
-    let (security, unauthenticated) = (&shared.security, Identity::keyless(Rights::Stranger));
+    let (security, unauthenticated) = (&shared.security, Identity::keyless(Rights::Unauthenticated));
     let refused = |refusal, who: &Identity, problem: Problem| {
         (security.audit).refused(refusal, who, client.address(), &action(head), &problem.message);
         problem
@@ -50,7 +50,7 @@ pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) 
         true => unauthenticated.clone(),
         false => identify(shared, client, head)?,
     };
-    let is_unauthenticated = who.rights == Rights::Stranger;
+    let is_unauthenticated = who.rights == Rights::Unauthenticated;
     if is_unauthenticated && is_public {
         return Ok(Passed {
             who: Identity::keyless(Rights::Granted([Grant::Monitor].into())),

@@ -261,7 +261,11 @@ async fn reply(
     let (catalog, seals) = (ring.catalog(), &shard.shared.seals);
     // A body can take a minute to arrive, and the key may have been revoked meanwhile.
     let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
-    let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
+    let rights = if is_revoked {
+        &Rights::Unauthenticated
+    } else {
+        &who.rights
+    };
     let reply = match frontend::route(
         &head.method,
         target_of(head),

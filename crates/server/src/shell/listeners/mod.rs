@@ -86,7 +86,7 @@ async fn becomes_dismissible(shell: &Shell) {
     let is_dismissible = || {
         let engine = shell.engine.borrow();
         let node = engine.node();
-        node.ring().cluster().dismissible(&node.survey()).contains(&id)
+        node.ring().cluster().dismissible(&node.liveness_view()).contains(&id)
     };
     while is_dismissible() {
         sleep(CHECK_EVERY).await;

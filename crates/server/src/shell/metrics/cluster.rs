@@ -6,8 +6,8 @@ use torc_core::node::Node;
 use crate::shell::measures::exposition::Exposition;
 
 pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
-    let (cluster, survey) = (node.ring().cluster(), node.survey());
-    let waiting: u32 = cluster.waits(&survey).values().sum();
+    let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+    let waiting: u32 = cluster.waits(&liveness).values().sum();
     let is_blocked = waiting > 0 || matches!(cluster.phase(), Phase::Blocked(_));
     for (name, help, value) in [
         (
@@ -18,7 +18,7 @@ pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
         (
             "torc_group_majority",
             "1 if this node reaches a majority of the voters, and they elect a leader",
-            survey.can_decide(),
+            liveness.can_decide(),
         ),
         (
             "torc_cluster_settled",
@@ -36,7 +36,7 @@ pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_group_voters",
         "Voters of the cluster group",
-        survey.voters.len() as f64,
+        liveness.voters.len() as f64,
     );
     exposition.gauge(
         "torc_ring_epoch",

@@ -156,7 +156,7 @@ pub(super) fn peers(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_gossip_patience",
         "1 if this node trusts its suspicions; more after it stood still or reached nobody",
-        node.patience(),
+        node.timeout_factor(),
     );
     exposition.counter(
         "torc_gossip_messages",

@@ -227,7 +227,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         },
         clock: ClockView {
             skew_ms,
-            sound: node.is_clock_sound(),
+            sound: node.is_clock_healthy(),
         },
         warnings: report.warnings,
         findings: report.findings,

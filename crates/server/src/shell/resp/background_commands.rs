@@ -22,9 +22,11 @@ const LINE_BYTES_MAX: u64 = 1 << 10;
 /// long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub async fn run(shard: &Shard, errand: HostRequest, rights: &Rights) -> Outcome {
-    let replies = match errand {
-        HostRequest::SwapDatabases(first, second) => vec![order(shard, Order::SwapDatabases(first, second), rights).await],
+pub async fn run(shard: &Shard, request: HostRequest, rights: &Rights) -> Outcome {
+    let replies = match request {
+        HostRequest::SwapDatabases(first, second) => {
+            vec![order(shard, Order::SwapDatabases(first, second), rights).await]
+        }
         HostRequest::SetEvents(events) => vec![order(shard, Order::SetEvents(events), rights).await],
         HostRequest::Send(sending) => send(&sending).await.unwrap_or_else(|error| {
             vec![Reply::error(format!(

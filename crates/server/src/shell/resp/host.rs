@@ -13,7 +13,7 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Discovery, HostRequest, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Discovery, HashCursors, Host, HostRequest, KeyCounts, Scope, ServerFacts, Ticket};
 use torc_redis::JobLimits;
 
 use crate::shell::clients::Client;
@@ -54,7 +54,7 @@ impl<'a> RespHost<'a> {
         let shared = &self.shard.shared;
         match identity.rights {
             Rights::Granted(_) => shared.clients.users().insert(self.id, Arc::clone(&identity.user)),
-            Rights::Stranger | Rights::Open | Rights::Anonymous => shared.clients.users().remove(&self.id),
+            Rights::Unauthenticated | Rights::Open | Rights::Anonymous => shared.clients.users().remove(&self.id),
         };
         shared.security.identify(self.client, identity);
         self.identity = self.client.caller.identity();
@@ -67,15 +67,15 @@ impl Host for RespHost<'_> {
         self.shard.request(command, waiter);
     }
 
-    fn send(&mut self, ticket: Ticket, errand: HostRequest) {
+    fn send(&mut self, ticket: Ticket, request: HostRequest) {
         let (shard, client, rights) = (
             Rc::clone(self.shard),
             Rc::clone(self.client),
             self.identity.rights.clone(),
         );
-        tokio::task::spawn_local(
-            async move { client.put(ticket, background_commands::run(&shard, errand, &rights).await) },
-        );
+        tokio::task::spawn_local(async move {
+            client.put(ticket, background_commands::run(&shard, request, &rights).await)
+        });
     }
 
     fn time_us(&self) -> u64 {
@@ -170,7 +170,9 @@ impl Host for RespHost<'_> {
         let is_known = known.is_some();
         match known {
             Some(identity) => self.identify(identity),
-            None if self.identity.rights == Rights::Anonymous => self.identify(Identity::keyless(Rights::Stranger)),
+            None if self.identity.rights == Rights::Anonymous => {
+                self.identify(Identity::keyless(Rights::Unauthenticated))
+            }
             None => {}
         }
         is_known

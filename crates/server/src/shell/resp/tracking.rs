@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use torc_frontends::resp::{TrackedGroup, Ticket};
+use torc_frontends::resp::{Ticket, TrackedGroup};
 
 use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;

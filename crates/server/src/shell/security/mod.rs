@@ -67,7 +67,7 @@ impl Security {
         let rights = match (config.is_secured(), config.allows(Allow::Anonymous)) {
             (false, _) => Rights::Open,
             (true, true) => Rights::Anonymous,
-            (true, false) => Rights::Stranger,
+            (true, false) => Rights::Unauthenticated,
         };
         let security = Arc::new(Self {
             keyless: Identity::keyless(rights),

@@ -37,7 +37,7 @@ pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Viol
     };
     committed.change_leader();
     // No key has expired at this time.
-    committed.moment.time_ms = 0;
+    committed.context.time_ms = 0;
     let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {
         panic!("the journal is a list")
     };

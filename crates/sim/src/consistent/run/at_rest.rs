@@ -8,7 +8,7 @@ use torc_core::base::id::GroupId;
 use torc_core::consistent::records;
 use torc_core::model::key::RecordKey;
 use torc_txn::Name;
-use torc_txn::names::{Owner, owner_of as home_of};
+use torc_txn::names::{Owner, owner_of};
 use torc_txn::slots::SlotRange;
 
 use crate::checkers::{Violation, bounds, moving};
@@ -110,7 +110,7 @@ impl<W: Workload> ConsistentRun<W> {
         for (group, records) in self.records_at_rest()? {
             // The tables' bucket may never have been split.
             let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
-            let is_foreign = |name: &[u8]| matches!(home_of(name), Owner::Slot(slot) if !slots.contains(slot));
+            let is_foreign = |name: &[u8]| matches!(owner_of(name), Owner::Slot(slot) if !slots.contains(slot));
             let mut names = records.keys();
             if let Some(name) = names.find(|name| name.starts_with(TRANSACTIONS) || is_foreign(name)) {
                 return Violation::new("rest", format!("the group of {slots} still has {name:?}"));

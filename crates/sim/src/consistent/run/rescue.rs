@@ -8,7 +8,7 @@ use torc_core::consistent::{Rescue, records};
 use torc_core::protocol::effect::Input;
 use torc_core::raft::{Content, Entry};
 use torc_txn::groups::slots_in;
-use torc_txn::names::{Owner, owner_of as home_of};
+use torc_txn::names::{Owner, owner_of};
 
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::checkers::raft::{Committed, RaftChecker};
@@ -132,7 +132,7 @@ impl<W: Workload> ConsistentRun<W> {
     fn rescue_groups(&mut self, remains: &mut Remains) -> Result<(), Violation> {
         let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
         self.world.dial();
-        self.world.step(host, Input::LookAtGroups);
+        self.world.step(host, Input::PollGroups);
         self.run_for(CENSUS_US)?;
         // As the docs say, the lost nodes are removed first.
         let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
@@ -182,7 +182,7 @@ fn changes_shared_records(raft: &RaftChecker, kept: usize, mut has_slots: bool) 
     for (position, Committed { entry, .. }) in raft.log.iter().enumerate() {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
-            is_changed |= has_slots && position >= kept && home_of(name) == Owner::Everywhere;
+            is_changed |= has_slots && position >= kept && owner_of(name) == Owner::Everywhere;
             has_slots |= (record.and_then(|record| slots_in(name, &record))).is_some_and(|slots| !slots.is_empty());
         });
     }

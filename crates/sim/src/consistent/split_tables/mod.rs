@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
-use torc_txn::names::{Owner, STAMP, owner_of as home_of};
+use torc_txn::names::{Owner, STAMP, owner_of};
 use torc_txn::{Job, Replies};
 
 use crate::checkers::Violation;
@@ -118,7 +118,7 @@ impl ConsistentRun<SplitTableClients> {
     /// Describes a difference between the schemas and settings of two groups, which should all have the same.
     fn difference_in_shared_records(&self) -> Result<Option<String>, Violation> {
         let mut groups = self.records_at_rest()?;
-        (groups.iter_mut()).for_each(|(_, records)| records.retain(|name, _| home_of(name) == Owner::Everywhere));
+        (groups.iter_mut()).for_each(|(_, records)| records.retain(|name, _| owner_of(name) == Owner::Everywhere));
         let pair = groups.windows(2).find(|pair| pair[0].1 != pair[1].1);
         Ok(pair.map(|pair| format!("two groups differ in what all should have: {pair:?}")))
     }

@@ -95,7 +95,7 @@ impl PreparedTransactions {
         old.map(move |(&txn, decision)| {
             decision.told_ms = now_ms;
             let others = decision.others.clone();
-            RecoveryAction::Tell { txn, others }
+            RecoveryAction::ResendCommit { txn, others }
         })
     }
 }

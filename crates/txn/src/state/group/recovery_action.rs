@@ -6,10 +6,10 @@ use crate::protocol::locks::{GroupNumber, TxnId};
 /// [`CoordinatorTask::recovery`](crate::groups::CoordinatorTask::recovery) runs it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecoveryAction {
-    /// The group has prepared a transaction, and must query the outcome from the primary participant, `home`.
-    Ask { txn: TxnId, home: GroupNumber },
+    /// The group has prepared a transaction, and must query the outcome from its primary participant.
+    QueryOutcome { txn: TxnId, primary: GroupNumber },
     /// The group has decided to commit, and must resend that to the `others`, which may not have heard.
-    Tell { txn: TxnId, others: Vec<GroupNumber> },
+    ResendCommit { txn: TxnId, others: Vec<GroupNumber> },
     /// The map gives the group the slots from this one on, but it has none: a rescue has lost the split that made it.
     Claim(u16),
     /// The group still has the slots between these two, which the map gives to others: a rescue has lost its split.

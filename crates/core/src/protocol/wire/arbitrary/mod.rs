@@ -291,7 +291,7 @@ fn message() -> impl Strategy<Value = Message> {
         Refusal::StaleSession,
         Refusal::CannotStamp,
         Refusal::DiskFull,
-        Refusal::Stranger,
+        Refusal::NotIntroduced,
     ]);
     prop_oneof![
         (op(), any::<u16>(), epoch(), want).prop_map(|(op, attempt, epoch, want)| Message::Read(Read {

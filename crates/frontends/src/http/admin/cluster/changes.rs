@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use torc_core::base::features;
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
-use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, LivenessView};
+use torc_core::cluster::{ChangeRequest, Cluster, LivenessView, Loss, Member, Preview, SlotGroup};
 use torc_core::consistent::Rescue;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;

@@ -76,7 +76,7 @@ impl BucketGroupView {
 /// The estimated time left of each split, by the new group. It is that of the transfers at the parent group's leader,
 /// since a split is one of them.
 fn seconds_left_of_splits(groups: &[GroupView], node: &Node) -> BTreeMap<GroupId, u64> {
-    let usage = node.survey().usage;
+    let usage = node.liveness_view().usage;
     let of_split = |(parent, child, _)| {
         let leader = groups.iter().find(|group| group.id == parent)?.leader?;
         Some((child, usage.get(&leader)?.transfers_seconds_left?))
@@ -132,7 +132,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
             GroupState::Degraded,
             format!("{who}; missing {away}. Start what is down, or replace it"),
         )
-    } else if group.replicas.contains(&own) && !group.is_sound_here() {
+    } else if group.replicas.contains(&own) && !group.is_healthy_here() {
         (
             GroupState::Changing,
             format!("{who}; {} is copying it", name_of(cluster, own)),
@@ -158,7 +158,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
-    use torc_core::cluster::{ChangeRequest, Member, LivenessView};
+    use torc_core::cluster::{ChangeRequest, LivenessView, Member};
     use torc_core::model::bucket::Bucket;
 
     use super::*;
@@ -167,11 +167,11 @@ mod tests {
     #[test]
     fn a_group_says_that_a_removed_replica_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);
-        let (mut change_request, mut survey) = (ChangeRequest::default(), LivenessView::default());
+        let (mut change_request, mut liveness) = (ChangeRequest::default(), LivenessView::default());
         change_request.remove.push("n3".into());
-        survey.away.insert(NodeId(3));
-        survey.dead.insert(NodeId(3));
-        let preview = change_request.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &survey);
+        liveness.away.insert(NodeId(3));
+        liveness.dead.insert(NodeId(3));
+        let preview = change_request.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &liveness);
         let group = GroupView {
             bucket: BucketId(3),
             id: GroupId(3),

@@ -6,7 +6,7 @@ use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, LivenessView};
+use torc_core::cluster::{Cluster, Duty, Flaw, LivenessView, Needed, Objection, Obstacle, Phase, Refusal};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::node::Node;
@@ -28,8 +28,8 @@ impl Problem {
 
     /// 503 if the cluster group can't decide anything now; otherwise `None`.
     #[must_use]
-    pub fn of_group(cluster: &Cluster, survey: &LivenessView) -> Option<Self> {
-        let Blocked { message, advice } = group_words(cluster, survey)?;
+    pub fn of_group(cluster: &Cluster, liveness: &LivenessView) -> Option<Self> {
+        let Blocked { message, advice } = group_words(cluster, liveness)?;
         Some(Self::new(Code::Unavailable, format!("{message}; {advice}")))
     }
 
@@ -77,7 +77,7 @@ impl From<Refusal> for Problem {
             | Refusal::NotNext
             | Refusal::TooOld => (Code::ChangeRefused, ""),
             Refusal::Access(refusal) => return refusal.into(),
-            Refusal::Bucket(_) | Refusal::Unsound => (Code::BadRequest, ""),
+            Refusal::Bucket(_) | Refusal::Invalid => (Code::BadRequest, ""),
         };
         Self::new(code, format!("{refusal}{advice}"))
     }
@@ -100,13 +100,13 @@ fn blocked(message: String, advice: String) -> Blocked {
     Blocked { message, advice }
 }
 
-pub(super) fn group_words(cluster: &Cluster, survey: &LivenessView) -> Option<Blocked> {
-    if survey.reaches_majority() {
+pub(super) fn group_words(cluster: &Cluster, liveness: &LivenessView) -> Option<Blocked> {
+    if liveness.reaches_majority() {
         let what = "the cluster group finds no leader, so members and buckets can't change";
         let advice = "start all nodes, or if most voters have lost their disks: torc cluster rescue";
-        return survey.is_leaderless.then(|| blocked(what.into(), advice.into()));
+        return liveness.is_leaderless.then(|| blocked(what.into(), advice.into()));
     }
-    let names = names_of(cluster, &survey.missing_voters).join(", ");
+    let names = names_of(cluster, &liveness.missing_voters).join(", ");
     Some(blocked(
         format!("the cluster group has no majority without {names}, so members and buckets can't change"),
         format!("start {names}, or if that is impossible: torc cluster rescue"),
@@ -192,11 +192,11 @@ pub fn machine_may_stop(node: &Node) -> HttpReply {
 
 /// Answers whether these nodes may stop at once. `name` is what a refusal calls them.
 fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
-    let (survey, ring, groups) = (node.survey(), node.ring(), node.groups());
-    let needed = |survey: &LivenessView| {
-        let verdict = survey.may_stop(stopping, ring);
+    let (liveness, ring, groups) = (node.liveness_view(), node.ring(), node.groups());
+    let needed = |liveness: &LivenessView| {
+        let verdict = liveness.may_stop(stopping, ring);
         verdict
-            .and_then(|()| survey.groups_may_lose(stopping, &groups, ring))
+            .and_then(|()| liveness.groups_may_lose(stopping, &groups, ring))
             .err()
     };
     let cluster = ring.cluster();
@@ -206,7 +206,7 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
     } else {
         Code::Unavailable
     };
-    let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&survey)) else {
+    let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&liveness)) else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
     };
     let why = if unfit.is_empty() && stopping.len() > 1 {

@@ -7,7 +7,7 @@ use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, LivenessView};
+use torc_core::cluster::{Cluster, CopyCounts, LivenessView, Member, Phase};
 use torc_core::node::Node;
 
 use crate::http::admin::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
@@ -20,7 +20,7 @@ impl ClusterView {
     /// The cluster of this name, as this node sees it.
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
         let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
@@ -56,7 +56,7 @@ impl Blocked {
     /// What holds a change of the members up; nothing if none is under way.
     #[must_use]
     pub fn of_change(node: &Node) -> Vec<Self> {
-        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
         let is_blocked = !cluster.waits(&survey).is_empty() || matches!(cluster.phase(), Phase::Blocked(_));
         if is_blocked {
             blocked(cluster, &survey)
@@ -104,7 +104,14 @@ fn blocked(cluster: &Cluster, survey: &LivenessView) -> Vec<Blocked> {
 }
 
 impl NodeRow {
-    fn of(id: NodeId, member: &Member, moves: MovesView, virtual_nodes: usize, node: &Node, survey: &LivenessView) -> Self {
+    fn of(
+        id: NodeId,
+        member: &Member,
+        moves: MovesView,
+        virtual_nodes: usize,
+        node: &Node,
+        survey: &LivenessView,
+    ) -> Self {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
@@ -145,7 +152,7 @@ impl NodeRow {
 impl MovesView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
         let share = cluster.shares().remove(&node.id()).unwrap_or_default();
         Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
     }
@@ -170,7 +177,7 @@ impl MovesView {
 impl GroupView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
         Self {
             ring_epoch: cluster.epoch(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),

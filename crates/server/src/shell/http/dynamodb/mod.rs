@@ -53,7 +53,7 @@ pub(super) async fn answer(
     let (shared, headers) = (&shard.shared, &head.headers);
     // A browser adds no signature by itself. So if every request needs one, any origin is allowed: a page can do only
     // what its own key may.
-    let needs_key = shared.security.keyless.rights == Rights::Stranger;
+    let needs_key = shared.security.keyless.rights == Rights::Unauthenticated;
     let is_open = needs_key || frontend::is_named(headers, &shared.config.dynamodb.cors_origins);
     let foreign = (!is_open).then(|| refuse_foreign(&head.method, headers, shared.local_names.as_deref()));
     let asked = frontend::asked(&head.method, head.uri.path(), headers);
