@@ -29,6 +29,9 @@ fn main() -> ExitCode {
         std::panic::set_hook(Box::new(|_| {}));
     }
     let number = |name: &str| options.get(name)?.parse::<u64>().ok();
+    if let Some(name) = options.keys().find(|name| **name != "--kind" && number(name).is_none()) {
+        return usage_error(&format!("{name} takes a whole number, not `{}`", options[name]));
+    }
     let seed = words.get(1).and_then(|word| word.parse().ok());
     match (words.first().copied(), seed, number("--seeds")) {
         (Some("kinds"), ..) => kinds_command(),

@@ -4,7 +4,7 @@
 use crate::checkers::{Violation, clearing};
 use crate::history::History;
 use crate::history::contexts::clock_of;
-use crate::history::puts::{KeyId, PutId, WriteFate};
+use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
 use crate::history::reads::Shown;
 
 /// Judges what a last read of a key showed.
@@ -56,17 +56,18 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
         );
     }
     let others = || key.puts.iter().map(|&other| &history.puts[other]);
-    if let Some(&winner) = shown.puts.first() {
-        let winner = &history.puts[winner];
-        // With overlapping quorums the later put saw the earlier one, whatever the clocks said.
-        let must_lose = winner.fate == WriteFate::Acknowledged
-            && winner.ended_us < put.started_us
-            && winner.w + put.w > key.n
-            && winner.strict
+    // With overlapping quorums the later put saw the earlier one, whatever the clocks said.
+    let must_lose = |other: &PutHistory| {
+        other.fate == WriteFate::Acknowledged
+            && other.ended_us < put.started_us
+            && other.w + put.w > key.n
+            && other.strict
             && put.strict
             && key.is_synced()
-            && key.lost_at_us.is_none();
-        if must_lose {
+            && key.lost_at_us.is_none()
+    };
+    if let Some(&winner) = shown.puts.first() {
+        if must_lose(&history.puts[winner]) {
             return Violation::new(
                 "durability",
                 format!(
@@ -78,7 +79,7 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
         return Ok(());
     }
     let may_be_deleted = put.is_delete
-        || others().any(|other| other.is_delete && other.may_exist() && other.ended_us.max(other.started_us) > 0)
+        || others().any(|other| other.is_delete && other.may_exist() && !must_lose(other))
         || others().any(|other| other.may_have_expired(now_us) && other.may_exist())
         || clearing::may_be_cleared(history, id);
     if may_be_deleted {
