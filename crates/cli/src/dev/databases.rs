@@ -1,12 +1,15 @@
-//! `torc dev --database NUMBER=BUCKET`: sets Redis databases before the cluster is called ready.
+//! The Redis databases of a development cluster. Before the cluster is called ready, `--database NUMBER=BUCKET` maps
+//! them to buckets, and their modes are printed.
 
 use anyhow::bail;
 use http::Method;
 use serde_json::{Value, json};
-use torc_frontends::http::api::Databases;
+use torc_frontends::http::api::{BucketMode, BucketView, ClusterView, Databases};
 
 use super::cluster_file::Entry;
+use super::ready;
 use crate::client::Client;
+use crate::client::paths::bucket_path;
 use crate::cluster::shared_buckets;
 
 /// A database's number and its bucket.
@@ -42,4 +45,50 @@ pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
         ),
         Err(why) => bail!("--database: {why}"),
     }
+}
+
+/// Prints which databases are available and which are consistent. The node is asked, because a reused directory keeps
+/// its modes and mappings whatever the flags say. A database whose bucket the node does not describe is left out.
+pub async fn print_modes(node: &Entry) {
+    let Ok(body) = ready::ask(node, "/v1/cluster").await else {
+        return;
+    };
+    let Ok(cluster) = serde_json::from_slice::<ClusterView>(&body) else {
+        return;
+    };
+    let (mut available, mut consistent) = (Vec::new(), Vec::new());
+    for (number, name) in &cluster.databases {
+        // The list of all buckets lacks those that are not used yet, and may wait for DynamoDB's tables.
+        let body = ready::ask(node, &bucket_path(name)).await.unwrap_or_default();
+        match serde_json::from_slice::<BucketView>(&body).map(|bucket| bucket.mode) {
+            Ok(BucketMode::Available) => available.push(*number),
+            Ok(BucketMode::Consistent) => consistent.push(*number),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    if !available.is_empty() {
+        let label = label(&available);
+        println!("{label}: available mode, which refuses INCR, lists and the like with WRONGMODE");
+    }
+    if let Some(&first) = consistent.first() {
+        let label = label(&consistent);
+        let advice = match first {
+            0 => String::new(),
+            _ => format!("; send SELECT {first} first"),
+        };
+        println!("{label}: consistent mode, which has INCR, lists and the like{advice}");
+    }
+}
+
+/// Names databases by their ascending numbers, as in `Redis databases 1, 3-15`.
+fn label(numbers: &[u8]) -> String {
+    let mut ranges = Vec::new();
+    for run in numbers.chunk_by(|a, b| a.abs_diff(*b) == 1) {
+        ranges.push(match run {
+            [first, .., last] => format!("{first}-{last}"),
+            _ => run[0].to_string(),
+        });
+    }
+    let noun = if numbers.len() == 1 { "database" } else { "databases" };
+    format!("Redis {noun} {}", ranges.join(", "))
 }

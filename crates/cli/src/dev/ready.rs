@@ -65,7 +65,11 @@ pub async fn members(node: &Entry) -> Result<Vec<NodeRow>, String> {
     Ok(nodes)
 }
 
-async fn ask(node: &Entry, target: &str) -> Result<Bytes, String> {
+/// The body of a node's answer to a GET.
+///
+/// # Errors
+/// The node does not answer in time, or with another status than 200.
+pub async fn ask(node: &Entry, target: &str) -> Result<Bytes, String> {
     match timeout(ANSWER_TIME_MAX, Client::ask(&node.endpoint(), target)).await {
         Ok(Ok(answer)) if answer.status == 200 => Ok(answer.body),
         Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),

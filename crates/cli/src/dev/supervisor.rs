@@ -119,6 +119,9 @@ impl Supervisor {
             println!("{told}");
         } else {
             cluster_file::print(&entries);
+            if let Some(first) = entries.first() {
+                databases::print_modes(first).await;
+            }
             if let Some(login) = &login {
                 login.print(&entries[0]);
             } else if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {

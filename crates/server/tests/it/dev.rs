@@ -45,6 +45,8 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
         assert!(table.contains(dev.text(at, "http")), "{table}");
         assert!(Path::new(dev.text(at, "dir")).join("torc.toml").exists());
     }
+    assert!(table.contains("Redis database 0: available"), "{table}");
+    assert!(table.contains("Redis databases 1-15: consistent"), "{table}");
     assert_eq!(dev.lines.iter().filter(|line| *line == "ready").count(), 1);
     let put = dev.http(0).send("PUT", "/v1/kv/default/k", &[], b"kept");
     put.expect("an answer").expect(204);
@@ -80,6 +82,24 @@ fn a_directory_keeps_its_storage_and_says_so() {
     assert!(told("m", &[]).contains("was made with --memory"));
     assert!(!told("d", &[]).contains("--memory"));
     assert!(told("d", &["--memory"]).contains("--memory is ignored"));
+}
+
+#[test]
+fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
+    let (turn, parent) = (Turn::take(), folder());
+    let dir = parent.path().join("cluster");
+    let told = |flags: &[&str]| {
+        let dev = Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat());
+        let text = dev.lines.join("\n");
+        dev.end(Signal::TERM);
+        text
+    };
+    let text = told(&["--redis", "consistent"]);
+    assert!(text.contains("Redis databases 0-15: consistent"), "{text}");
+    assert!(!text.contains("WRONGMODE") && !text.contains("SELECT"), "{text}");
+    let text = told(&["--redis", "available", "--database", "1=default"]);
+    assert!(text.contains("Redis database 1: available"), "{text}");
+    assert!(text.contains("Redis databases 0, 2-15: consistent"), "{text}");
 }
 
 /// It printed its table for people all the same.
