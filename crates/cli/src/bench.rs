@@ -63,7 +63,8 @@ pub fn run(mut args: BenchArgs, global: &GlobalArgs) -> anyhow::Result<ExitCode>
     torc_bench::run(args, login)
 }
 
-/// A wrong port or bucket would otherwise show only after the whole run, as a count of errors.
+/// Checks the port and the bucket first. A wrong one would otherwise show only after the whole run, as a count of
+/// errors.
 fn preflight(args: &BenchArgs, is_tls: bool, credentials: &Credentials) -> Result<(), Failure> {
     let name = args.bucket.as_deref();
     name.map_or(Ok(()), namesakes::refuse_table)?;

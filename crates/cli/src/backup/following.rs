@@ -15,7 +15,7 @@ use crate::terminal::note;
 
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 const LINE_EVERY: Duration = Duration::from_secs(5);
-/// A node may restart meanwhile.
+/// How long the node may fail to answer about the job. It is long enough for a restart.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> {
@@ -73,7 +73,7 @@ fn read_job(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
     failure::retry(read, |why| why.is_inconclusive() && began.elapsed() < SILENCE_MAX)
 }
 
-/// One line.
+/// The job's state and progress, on one line.
 pub(super) fn words(job: &BackupJob) -> String {
     let (what, amount) = (
         format!("{} {}", job.kind, job.backup),

@@ -77,7 +77,8 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
             .for_each(|line| print_line(&one_line(line)));
     }
     args.consent.ask("Restore?", session.json)?;
-    // A later backup may end while the question is open. With a time, that changes nothing.
+    // A later backup may finish while the prompt is open, so the one that was shown is named. With `--until`, a later
+    // backup changes nothing.
     if request.backup == "latest" && request.until.is_none() {
         request.backup = plan.backup;
     }

@@ -18,7 +18,7 @@ use crate::terminal::note;
 const SERVE: &str = "127.0.0.1:7002";
 /// The default HTTP address of the first node of `torc dev`.
 pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
-/// Those of the node that `torc setup` makes.
+/// The configuration file of the node that `torc setup` installs.
 pub const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
 const INSTALLED_SOCKET: &str = "/var/lib/torc/admin.sock";
 /// The timeout for probing whether a node is there.
@@ -38,7 +38,7 @@ pub enum Sockets {
 #[derive(PartialEq, Eq, Debug)]
 struct Local {
     address: String,
-    /// Only a secured node has one.
+    /// The admin socket, which only a secured node has.
     socket: Option<PathBuf>,
 }
 
@@ -80,7 +80,7 @@ pub struct Search {
 }
 
 impl Search {
-    /// The node as of now. Doubts about the choice are printed, unless `is_quiet`.
+    /// Finds the node's endpoint as of now. Doubts about the choice are printed, unless `is_quiet`.
     pub fn run(self, is_quiet: bool) -> Endpoint {
         let tell = |words: String| {
             if !is_quiet {
@@ -186,7 +186,7 @@ fn has_other_node() -> bool {
             .any(listens)
 }
 
-/// None if the system lacks the file.
+/// The lines of a file; there are none if the system lacks it.
 fn lines_of(path: &str) -> impl Iterator<Item = String> + use<> {
     let lines = File::open(path)
         .into_iter()
@@ -196,8 +196,8 @@ fn lines_of(path: &str) -> impl Iterator<Item = String> + use<> {
         .map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
-/// True of a node that has not restarted since its file got a token. A secured node that is starting has its port
-/// before its socket, but does not answer there until it has both.
+/// True if the node answers without its admin socket: it has not restarted since its file got a token. A secured node
+/// that is starting has its port before its socket, but does not answer there until it has both.
 fn runs_without(socket: &Path, address: &str) -> bool {
     let answers = || Client::probe(&Endpoint::Plain(address.into()), &Credentials::default(), "/healthz").is_ok();
     !socket.exists() && answers() && !socket.exists()

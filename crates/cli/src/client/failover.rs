@@ -25,7 +25,7 @@ pub struct Nodes {
 struct List {
     addresses: Vec<Endpoint>,
     current: AtomicUsize,
-    /// Standard error is for JSON alone.
+    /// Prints no notes, because standard error is for JSON alone.
     is_quiet: bool,
 }
 
@@ -45,7 +45,7 @@ impl Nodes {
         })
     }
 
-    /// One more connection.
+    /// Makes another client that shares the list of nodes.
     pub fn another(&self) -> io::Result<Self> {
         Ok(Self {
             list: Arc::clone(&self.list),
@@ -145,7 +145,8 @@ impl Nodes {
         let List { addresses, current, .. } = &*self.list;
         let next = (at + 1) % addresses.len();
         let is_news = current.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed) == Ok(at);
-        // The way back to the first is either the end, which has a message of its own, or a retry.
+        // No note on wrapping around to the first node: that is either the final failure, which has its own message, or
+        // a retry.
         if is_news && next > 0 && !self.list.is_quiet {
             note(&format!("torc: going on with {}: {why}", addresses[next]));
         }

@@ -19,9 +19,9 @@ use torc_host::http_client::{Answer, ConnectError, Connection, Credentials, Endp
 
 use crate::failure::CallError;
 
-/// Longer than any deadline a request may ask for.
+/// How long to wait for an answer: longer than any deadline that a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
-/// A watch gets an event every 5 s, and a failure within 20 s.
+/// How long to wait for a watch's next event. A watch gets an event every 5 s, and a failure within 20 s.
 pub const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
 /// The timeout of a liveness probe.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -141,7 +141,7 @@ impl Client {
         exchange(&mut connection, method, target, &[], body, ANSWER_TIME_MAX).await
     }
 
-    /// The same for a GET.
+    /// Sends a GET as [`Self::send`] does.
     ///
     /// # Errors
     /// [`CallError`].

@@ -17,7 +17,7 @@ const FIELDS: [&str; 6] = ["addr", "ca", "ca_file", "key", "key_file", "tls"];
 /// The default is that of a command without a profile.
 #[derive(Debug, Default)]
 pub struct Profile {
-    /// May be empty.
+    /// The nodes' addresses; may be empty.
     pub endpoints: Vec<Endpoint>,
     pub credentials: Credentials,
     /// Every `HOST:PORT` is spoken to by TLS.
@@ -27,7 +27,7 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// Reads one. Paths in it are relative to its folder.
+    /// Reads a profile. Paths in it are relative to its folder.
     ///
     /// # Errors
     /// What is wrong with it. The caller names the file.
@@ -73,7 +73,7 @@ impl Profile {
         })
     }
 
-    /// The text of a new one. Without `ca`, it trusts the system's authorities.
+    /// The text of a new profile. Without `ca`, it trusts the system's authorities.
     pub fn text(addresses: &[String], ca: Option<&str>, key: &Secret) -> Secret {
         let key = Value::from(&*String::from_utf8_lossy(key.expose()));
         let trust = ca.map_or_else(|| "tls = true".to_owned(), |ca| format!("ca = {}", Value::from(ca)));
@@ -94,7 +94,7 @@ fn table(text: &Secret) -> anyhow::Result<Table> {
     })?;
     ensure!(!table.is_empty(), "it is empty");
     if let Some(unknown) = table.keys().find(|name| !FIELDS.contains(&name.as_str())) {
-        // A longer one may be a key in the wrong place.
+        // A long unknown name is not quoted: it may be a secret key in the wrong place.
         let name = if unknown.len() < 16 { unknown } else { "…" };
         bail!("`{name}` is no field of a profile; those are {}", FIELDS.join(", "));
     }

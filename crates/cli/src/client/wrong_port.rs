@@ -30,7 +30,7 @@ enum Speaks {
     Other,
 }
 
-/// `None` if the port is closed or silent.
+/// Sends a request, and tells the protocol by the answer. `None` if the port is closed or silent.
 async fn listen_to(address: &str, request: &str) -> Option<Speaks> {
     let first_bytes = async {
         let (mut stream, mut start) = (TcpStream::connect(address).await.ok()?, Vec::new());
@@ -59,9 +59,9 @@ pub async fn of_handshake(address: &str) -> Option<CallError> {
     (listen_to_http(address).await == Some(Speaks::Peer)).then(|| not_http(address, "a peer port", PEER_PORT))
 }
 
-/// Nothing listens at a base port.
+/// Advice for a refused connection: the address may be a node's base port, at which nothing listens.
 pub fn of_refusal(address: &str) -> Option<String> {
-    // Base ports are usually round, so this one was meant as an HTTP port.
+    // Base ports are usually round, so a port that ends in 2 was meant as an HTTP port.
     let is_usual = address.ends_with('2');
     let http = other_port(address, 0, HTTP_PORT).filter(|_| !is_usual)?;
     Some(format!("if that is a node's base port, use --addr {http}"))

@@ -39,7 +39,7 @@ impl<'a> Reports<'a> {
         self.of(&node.name).is_some_and(|report| report.is_paused)
     }
 
-    /// It gave this program no answer, though gossip has it alive.
+    /// True if the node gave this program no answer, though gossip has it alive.
     pub(super) fn is_unreachable(&self, node: &NodeRow) -> bool {
         self.of(&node.name).is_some_and(|report| report.is_unreachable)
     }

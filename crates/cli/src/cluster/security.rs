@@ -57,7 +57,7 @@ pub(super) fn secure(consent: &Consent, session: &mut Session) -> Result<(), Fai
     Ok(())
 }
 
-/// False also if the node does not say, as those of older releases don't.
+/// True if the node says that it is secured. Nodes of older releases don't say.
 pub(super) fn is_secured(session: &mut Session) -> bool {
     session.read(SECURITY).is_ok_and(|node: NodeSecurity| node.secured)
 }

@@ -92,7 +92,7 @@ fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
     lines
 }
 
-/// For groups of one bucket and state.
+/// One line for groups that have the same bucket and state.
 fn summary(alike: &[&BucketGroupView], total: usize) -> Option<String> {
     let (BucketGroupView { bucket, state, .. }, count) = (alike.first()?, alike.len());
     let mut led = BTreeMap::<&str, usize>::new();
@@ -124,7 +124,7 @@ pub fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<Strin
     Ok(groups.filter_map(|group| group.slots.zip(group.bytes)).collect())
 }
 
-/// Only voters know who leads.
+/// Asks voters for the cluster group's leader, since only they know it.
 fn leader_by_voter(cluster: &ClusterView, members: &Members) -> Option<String> {
     let voter = alive(cluster).find(|node| node.voter)?;
     members.read::<ClusterView>(voter, "/v1/cluster").ok()?.leader

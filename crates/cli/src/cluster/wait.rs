@@ -61,7 +61,7 @@ impl Watch {
         Ok(self.0.insert(cluster))
     }
 
-    /// The same, but waits for a node that is starting until `timeout` has passed since `started`.
+    /// Refreshes the view, and waits for a node that is starting until `timeout` has passed since `started`.
     fn look_until(
         &mut self,
         started: Instant,
@@ -122,7 +122,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
 
 pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Session) -> Result<(), Failure> {
     let mut progress = WaitProgress::new();
-    // By id: a new node may take a name as soon as it is free.
+    // Nodes are tracked by id, because a new node may take a name as soon as it is free.
     let named = watch.members().filter(|node| names.contains(&node.name));
     let ids: Vec<String> = named.map(|node| node.id.clone()).collect();
     // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
@@ -263,10 +263,10 @@ struct Left {
     words: Vec<String>,
 }
 
-/// Asks every member.
+/// Describes the work that is left, for which it asks every member.
 fn what_moves(cluster: &ClusterView, members: &Members) -> String {
     let mut words = work(cluster, &Reports::gather(cluster, members));
-    // Its partition moves only with a leader.
+    // A stopped group is named too, because its partition moves only once it has a leader.
     words.extend(
         cluster
             .groups

@@ -19,13 +19,13 @@ pub struct Entry {
     peer: String,
     pub http: String,
     pub resp: String,
-    /// Only if the node is to serve it.
+    /// The address of the DynamoDB port, if the node is to serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dynamodb: Option<String>,
-    /// Likewise.
+    /// The address of the memcached port, if the node is to serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     memcached: Option<String>,
-    /// Only in a secured cluster.
+    /// The path of the admin socket, which only a secured node has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     admin_socket: Option<String>,
 }

@@ -49,7 +49,7 @@ pub struct ClusterPlan {
     pub nodes: Vec<NodePlan>,
     /// Node i has the base port that is 10·i above this.
     pub base_port: u16,
-    /// Only a secured cluster has one.
+    /// The file of the cluster's token, if the cluster is secured.
     pub token_file: Option<PathBuf>,
     flags: Vec<&'static str>,
     is_in_memory: bool,
@@ -66,7 +66,7 @@ impl NodePlan {
         format!("{LOOPBACK}:{}", self.base_port + port)
     }
 
-    /// `None` unless it is secured.
+    /// The path of the node's admin socket; `None` unless the node is secured.
     pub fn admin_socket(&self) -> Option<PathBuf> {
         self.is_secured.then(|| self.dir.join(ADMIN_SOCKET))
     }
@@ -81,7 +81,7 @@ impl NodePlan {
         self.dir.join("torc.toml")
     }
 
-    /// False if its file, or for lack of a setting `--insecure`, keeps the DynamoDB port closed.
+    /// Whether the DynamoDB port is open. The node's file decides; without a setting there, `--insecure` closes it.
     pub fn serves_dynamodb(&self) -> bool {
         let enabled = self.setting("dynamodb", "enabled").and_then(|value| value.as_bool());
         enabled.unwrap_or(!self.flags.contains(&"--insecure"))
@@ -236,7 +236,7 @@ impl ClusterPlan {
         self.is_in_memory = is_in_memory;
     }
 
-    /// The same holds for the mode of a bucket.
+    /// A bucket's mode can't change, so a directory keeps the `--redis` that its cluster was founded with.
     fn keep_redis(&mut self) {
         let Some(mut held) = self.held_configs().next() else {
             return;
@@ -260,7 +260,7 @@ impl ClusterPlan {
             .filter_map(|node| read_file(&node.config()).ok()?.parse().ok())
     }
 
-    /// This cluster's own nodes, left over from a `torc dev` that was killed or started by hand.
+    /// Stops this cluster's nodes that still run: left over from a killed `torc dev`, or started by hand.
     fn end_what_still_runs(&self) {
         for node in &self.nodes {
             if let Some(pid) = by_hand::holder(&node.dir) {

@@ -13,9 +13,9 @@ use torc_host::config::HTTP_PORT;
 use super::cluster_file::Entry;
 use crate::client::Client;
 
-/// How long nodes may take.
+/// How long the nodes may take to become ready.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
-/// How often they are asked.
+/// How often the nodes are asked whether they are ready.
 pub const POLL: Duration = Duration::from_millis(40);
 /// A frozen node must not block the supervisor.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);

@@ -6,13 +6,13 @@ use toml::{Table, Value};
 
 use super::plan::NODES_MAX;
 
-/// Short enough to watch.
+/// The autoscaler's delays, short enough for a person to watch it work.
 const SECONDS: [(&str, i64); 3] = [
     ("grow_after_seconds", 5),
     ("rest_seconds", 10),
     ("shrink_after_seconds", 20),
 ];
-/// The nodes share the processors of one machine with one another and with the load.
+/// The threshold is low, because the nodes share one machine's processors with one another and with the load.
 const BUSY_PERCENT_MAX: i64 = 30;
 const ADD: &str = "dev --add";
 

@@ -22,7 +22,7 @@ const USER: &str = "dev";
 /// The file of the cluster's token, if it is secured. If the directory has nodes, their `configs` decide.
 ///
 /// # Errors
-/// It is to be secured, and can't be.
+/// `--secure` is given for a cluster that was made without it, or the token's file can't be found or written.
 pub fn token_file(dir: &Path, is_wanted: bool, configs: &[PathBuf]) -> anyhow::Result<Option<PathBuf>> {
     let path = dir.join("token");
     if let Some(named) = configs.iter().find_map(|config| token_file_in(config)) {
@@ -57,14 +57,14 @@ fn token_file_in(config: &Path) -> Option<PathBuf> {
     (!file.is_empty()).then(|| home::expand(file))
 }
 
-/// What clients need.
+/// The user and the files with which clients connect.
 #[derive(Debug, Serialize)]
 pub struct Login {
     user: &'static str,
     profile: PathBuf,
     key_file: PathBuf,
     ca_file: PathBuf,
-    /// With it, the key signs for DynamoDB.
+    /// The id with which the key signs DynamoDB requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     access_key_id: Option<String>,
 }

@@ -132,7 +132,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
                 tables::export::write(table, output, schema, session, |items| {
                     progress.add(items, 0);
-                    // A signal shows there.
+                    // This fails if a signal has come, which ends the export.
                     formatters.discard()
                 })
             }
@@ -158,7 +158,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let records = progress.finish(session.json);
     if session.json {
         let summary = json!({ "records": records }).to_string();
-        // Standard output is the export unless a file is.
+        // Without a file, standard output carries the export, so the summary goes to standard error.
         if has_files {
             print_line(&summary);
         } else {

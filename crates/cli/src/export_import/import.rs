@@ -98,7 +98,7 @@ struct Item<'a> {
     record: String,
 }
 
-/// Its answer.
+/// The answer to `POST /v1/records/{bucket}`.
 #[derive(Deserialize)]
 struct Answered {
     skipped: u64,
@@ -264,8 +264,8 @@ impl Import {
     }
 }
 
-/// Batches run side by side, and sorting has put the lines of a key together. The first must win, so a full batch takes
-/// the lines that follow in its last key's slot.
+/// Whether the batch is to be sent before `next` is added. Batches run concurrently, and of the lines of one key the
+/// first must win. Sorting has put those together, so a full batch still takes the lines in its last key's slot.
 fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
     let is_full = batch.len() >= LINES_MAX || bytes >= BYTES_MAX;
     let is_overfull = batch.len() >= OVERFULL_LINES_MAX || bytes >= OVERFULL_BYTES_MAX;
@@ -276,7 +276,8 @@ fn slot_in(entry: &Entry) -> u16 {
     percent_decode(&entry.key).map_or(0, |key| slot_of(&key))
 }
 
-/// Records of one partition share their reads and writes. An export is in that order only for a bucket of its own name.
+/// The sort key that brings the records of a partition together, so that they share reads and writes. An export has
+/// that order already only if it goes into a bucket of the same name.
 fn ring_position_of(entry: &Entry, bucket: &str) -> u16 {
     percent_decode(&entry.key).map_or(0, |key| (placement_hash(bucket, &key) >> 48) as u16)
 }
@@ -290,7 +291,8 @@ impl Merged {
     }
 }
 
-/// What one request for all lines leaves is sent line by line, which retries and names the line that fails.
+/// Sends all lines in one request. Those that it does not merge are sent one by one, with retries, so that a failure
+/// names its line.
 fn merge_all(session: &mut Session, (target, entries): (Target, Vec<Entry>)) -> Result<Merged, Failure> {
     let answered = merge_together(session, &target, &entries);
     let mut skipped = answered.as_ref().map_or(0, |answered| answered.skipped);
@@ -306,7 +308,7 @@ fn merge_all(session: &mut Session, (target, entries): (Target, Vec<Entry>)) -> 
     Ok(Merged { records, skipped })
 }
 
-/// `None` if it is not known what became of the lines.
+/// Sends the lines in one request, if they allow it. `None` if they were not sent, or their outcome is unknown.
 fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> Option<Answered> {
     // Of two lines with one key the first must win, even if it fails at its first try.
     let names = BTreeSet::from_iter(entries.iter().map(|entry| (&entry.key, &entry.sort)));
@@ -333,7 +335,7 @@ fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> 
     serde_json::from_slice(&answer.body).ok()
 }
 
-/// A failure names the line. Some after it may be merged, and some before it not.
+/// Merges one line, which a failure names. Some lines after it may be merged by then, and some before it not.
 fn merge(session: &mut Session, Target { bucket, origin, w, .. }: &Target, entry: &Entry) -> Result<Merged, Failure> {
     let Entry {
         number,

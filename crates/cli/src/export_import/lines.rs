@@ -44,9 +44,9 @@ pub struct Line<'a> {
 
 /// A record, decoded from its stored form.
 pub enum Content {
-    /// Of an available bucket.
+    /// A record of an available bucket.
     Record(Record),
-    /// Of a consistent one.
+    /// A key of a consistent bucket, or a piece of a large one.
     Piece(Piece),
 }
 
@@ -116,13 +116,13 @@ impl<'a> Line<'a> {
 pub struct Entry {
     /// Its line number, from 1.
     pub number: u64,
-    /// Percent-encoded.
+    /// The key, percent-encoded.
     pub key: String,
-    /// Percent-encoded.
+    /// The sort key, percent-encoded.
     pub sort: String,
-    /// In its stored form.
+    /// The record in its stored form.
     pub record: Bytes,
-    /// If its key has several lines.
+    /// The decoded piece, if the key spans several lines.
     pub piece: Option<Piece>,
 }
 
@@ -131,7 +131,7 @@ pub struct Reader<R> {
     text: Text<R>,
     /// The file and its bucket, for errors.
     origin: String,
-    /// Of the bucket that is to take it: `siblings`, `lww` or `consistent`.
+    /// The kind of the bucket that is imported into: `siblings`, `lww` or `consistent`.
     bucket_kind: String,
     allows_part: bool,
     number: u64,
@@ -281,7 +281,7 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// Refuses what `--partial` would take.
+/// The failure for an incomplete export, which `--partial` would accept.
 pub fn not_whole(error: &str, why: &str) -> Failure {
     Failure::local(error, format!("{why}; --partial imports what is there, as it reads"))
 }

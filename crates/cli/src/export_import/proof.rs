@@ -90,11 +90,11 @@ impl Prover {
 pub struct Verifier {
     /// The lines of an export whose end has yet to come.
     open: Option<Sum>,
-    /// Of all lines.
+    /// The count and check of all lines so far.
     pub sum: Sum,
     /// Some line had a proof.
     pub has_proof: bool,
-    /// Some line had none.
+    /// Some line had no proof.
     pub has_older_lines: bool,
 }
 

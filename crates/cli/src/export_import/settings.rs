@@ -20,7 +20,7 @@ use crate::input::text::Text;
 use crate::session::Session;
 use crate::terminal::shown;
 
-/// Its name in a backup.
+/// The manifest's file name in a backup.
 pub const FILE: &str = "settings.json";
 /// Far more than the settings of as many buckets as a cluster may have.
 const BYTES_MAX: u64 = 16 << 20;
@@ -45,7 +45,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Those that the cluster has now.
+    /// The settings that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let listed = session.json_of("/v1/buckets")?;
         let may_have_tables = !listed["tables"].is_null() || !listed["tables_error"].is_null();
@@ -61,7 +61,7 @@ impl Settings {
             .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
     }
 
-    /// Those of a backup. A directory that somebody has put together by hand may have none.
+    /// Reads a backup's settings. A directory that somebody has put together by hand may have none.
     pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let file = gzip::found(dir.join(FILE));
         let text = File::open(&file).map(|file| Text::new(gzip::unpacked(file), None).take(BYTES_MAX));
@@ -80,7 +80,7 @@ impl Settings {
         }
     }
 
-    /// Writes them into a backup.
+    /// Writes the settings into a backup.
     pub fn write(&self, dir: &Path) -> io::Result<()> {
         let mut output = Output::create(&dir.join(FILE))?;
         output.write(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;

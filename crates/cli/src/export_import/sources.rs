@@ -65,7 +65,7 @@ impl Doubts {
         Ok(())
     }
 
-    /// Prints those that were not printed yet.
+    /// Prints the warnings that were not printed yet.
     pub fn tell(&mut self) {
         for gap in self.gaps.drain(..) {
             note(&format!("note: only a part is imported: {gap}"));
@@ -196,7 +196,7 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
         then.create(bucket, session)?;
         note(&format!("bucket '{bucket}' is created"));
     }
-    // Open connections would follow at once. So that is the operator's to decide.
+    // The mapping is not restored here: open connections would follow it at once, so the operator decides.
     for (number, bucket) in then.databases_unlike(&now) {
         note(&format!(
             "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} \
@@ -278,7 +278,7 @@ fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Do
         let file = file_of(dir, &bucket).display().to_string();
         match (&then.files, buckets.contains(&bucket)) {
             _ if bucket == POOL => doubts.found_gap("the export could not list DynamoDB's tables".into())?,
-            // Those releases told their users to move a file away to leave its bucket out.
+            // Releases that wrote no list of files told their users to move a file away to leave its bucket out.
             (None, false) => doubts.gaps.push(format!("{file} is missing")),
             (Some(_), false) => doubts.found_gap(format!("{file} is missing"))?,
             (Some(files), true) if !files.contains_key(&bucket) => {

@@ -15,7 +15,7 @@ pub fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
     // An error comes again when the content is read, and is reported there.
     let read = source.by_ref().take(MAGIC.len() as u64).read_to_end(&mut start);
     let (is_packed, has_ended) = (start == MAGIC, read.is_ok_and(|length| length < MAGIC.len()));
-    // A terminal would go on after its end.
+    // After the end of input nothing more is read, because a terminal would wait for more.
     let rest = source.take(if has_ended { 0 } else { u64::MAX });
     let whole = Cursor::new(start).chain(rest);
     match is_packed {

@@ -13,7 +13,7 @@ use std::path::Path;
 use crate::failure::Failure;
 use crate::terminal::note;
 
-/// A file and what to call it. No path, or `-`, is standard input.
+/// Opens a file, and returns it with its name for messages. No path, or `-`, is standard input.
 pub fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
     let (name, file) = match path.filter(|path| *path != Path::new("-")) {
         Some(path) => (path.display().to_string(), File::open(path)),
@@ -29,7 +29,7 @@ pub fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
     Ok((name, file))
 }
 
-/// A file can't be read.
+/// The failure for a file that can't be read.
 pub fn unreadable(what: &str, error: &io::Error) -> Failure {
     Failure::local("unreadable", format!("cannot read {what}: {error}"))
 }

@@ -91,7 +91,7 @@ impl Read for Pass<'_> {
     }
 }
 
-/// A temporary file can't be written.
+/// The failure for a temporary file that can't be written.
 pub fn no_space(error: io::Error) -> Failure {
     let folder = std::env::temp_dir();
     let text = format!(

@@ -13,12 +13,12 @@ const RECORDS_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 32 << 20;
 
 pub struct SlotOrder<T> {
-    /// Each with its bytes, by slot and arrival.
+    /// The waiting records with their sizes in bytes, by slot and order of arrival.
     window: BTreeMap<(u16, u64), (T, usize)>,
     records_max: usize,
     bytes: usize,
     arrivals: u64,
-    /// Of the record that left last.
+    /// The slot of the record that left last.
     slot: u16,
 }
 

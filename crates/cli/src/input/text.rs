@@ -74,7 +74,7 @@ pub struct Text<R> {
 }
 
 impl<R: Read> Text<R> {
-    /// A byte order mark beats `named`.
+    /// Decodes `source`. A byte order mark overrides the encoding `named`.
     pub fn new(source: R, named: Option<&'static Encoding>) -> Self {
         Self {
             source,
@@ -138,8 +138,8 @@ impl<R: Read> Read for Text<R> {
     }
 }
 
-/// UTF-8 text has at most a stray zero byte. In UTF-16 every delimiter, digit and line break has one, always on the
-/// same side.
+/// Guesses the encoding of text without a byte order mark. UTF-8 text has at most a stray zero byte. In UTF-16 every
+/// delimiter, digit and line break has one, always on the same side.
 fn unmarked(start: &[u8]) -> &'static Encoding {
     let zeros = |side| start.iter().skip(side).step_by(2).filter(|byte| **byte == 0).count();
     let is_high = |side: usize| zeros(side) > 4 * zeros(1 - side) && zeros(side) >= (start.len() / 32).max(4);

@@ -67,7 +67,7 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
         let what = if args.key.is_some() { "kv" } else { "keys" };
         let target = format!("/v1/{what}/{bucket}{}", percent::query(&pairs));
         let page = session.json_of(&target)?;
-        // A watch from that of the first page misses nothing that has changed during the listing.
+        // The first page's revision is kept: a watch from there misses nothing that has changed during the listing.
         revision = revision.or(page.get("revision").cloned());
         let items = page["items"].as_array().cloned().unwrap_or_default();
         left = left.saturating_sub(items.len() as u64);

@@ -112,7 +112,7 @@ fn follow(args: &WatchArgs, session: &mut Session, progress: &mut WatchPosition)
     Ok(())
 }
 
-/// Its name and its data. `last_id` changes only once the event is whole.
+/// Reads the next event's name and data. `last_id` changes only once the event is whole.
 fn next_event(session: &mut Session, last_id: &mut String) -> Result<(String, Value), Failure> {
     let (mut name, mut id, mut data) = (String::new(), last_id.clone(), Value::Null);
     loop {

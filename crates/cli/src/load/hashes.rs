@@ -28,7 +28,7 @@ trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
 type Connection = BufReader<Box<dyn Stream>>;
 
-/// Leaves in `rows` those that are not known to be written.
+/// Writes the rows, and leaves in `rows` those that are not known to be written.
 pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
     // This finds a node that is there.
     session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
@@ -58,7 +58,7 @@ pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Res
     failure.map_or(Ok(()), Err)
 }
 
-/// That of the node which was asked last.
+/// The Redis port of the node that was asked last.
 fn redis_port(session: &Session) -> Option<Endpoint> {
     let http = session.nodes.endpoint();
     http.at(other_port(http.address()?, HTTP_PORT, RESP_PORT)?)

@@ -286,7 +286,7 @@ impl Bucket {
         })
     }
 
-    /// What the node would refuse.
+    /// Fails for a row that the node would refuse.
     fn check(&self, row: &Row) -> Result<(), Flaw> {
         let within = |what: &str, bytes: usize, limit: usize, advice: &str| {
             if bytes <= limit {

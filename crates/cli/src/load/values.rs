@@ -19,7 +19,7 @@ use crate::keys::put::header;
 use crate::session::{Session, json_in};
 
 const BATCH: &str = "/v1/batch";
-/// The node lets such a batch wait for what its clients leave.
+/// Marks a batch as bulk work, to which the node gives only the capacity that its other clients leave.
 const AS_BULK: &[(&str, &str)] = &[("priority", "u=7")];
 
 #[derive(Deserialize)]
@@ -33,7 +33,7 @@ struct Outcome {
     context: Option<String>,
 }
 
-/// Leaves in `rows` those that are not known to be written.
+/// Writes the rows, and leaves in `rows` those that are not known to be written.
 pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
     // In base64 the largest values would not fit into a batch.
     while let Some(at) = rows.iter().position(|row| content(row).0.len() > BATCH_BYTES) {

@@ -27,7 +27,7 @@ pub enum TokenCommand {
 }
 
 /// # Errors
-/// The file is there, or can't be made.
+/// The token's file exists already, or can't be created.
 pub fn run(command: &TokenCommand, as_json: bool) -> anyhow::Result<ExitCode> {
     let TokenCommand::New { file, if_missing } = command;
     let (drawn, path) = (Token::draw()?, file.display().to_string());

@@ -36,7 +36,7 @@ impl Findings {
         all
     }
 
-    /// Adds those of a node's status, or the finding that it could not be had.
+    /// Adds the findings in a node's status, or the finding that the status could not be read.
     pub fn add_status(&mut self, node: &str, status: Result<&StatusView, &Failure>) {
         match status {
             Ok(status) if status.findings.is_empty() => {
@@ -83,8 +83,8 @@ impl Findings {
         self
     }
 
-    /// Tells of them below a command's output. Scripts read that, so unless it goes to a terminal this goes to standard
-    /// error.
+    /// Prints the findings below a command's output. Scripts read that output, so unless it goes to a terminal the
+    /// findings go to standard error.
     pub fn print_below(&self) {
         let print = if std::io::stdout().is_terminal() {
             print_line
@@ -140,7 +140,7 @@ impl Findings {
     }
 }
 
-/// Findings that are equal in this are the same.
+/// The key by which findings are sorted. Findings with equal keys count as one.
 fn order(finding: &Finding) -> (u8, &str, &str, &str) {
     (finding.severity.rank(), &finding.name, &finding.remedy, &finding.cause)
 }

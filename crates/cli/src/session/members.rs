@@ -19,7 +19,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// By way of the node that the session has asked last.
+    /// Reaches the members through the node that the session has asked last.
     pub fn of(session: &Session) -> Self {
         Self {
             relay: session.nodes.endpoint().clone(),
@@ -42,12 +42,12 @@ impl Members {
         }
     }
 
-    /// The same as one of the API's documents.
+    /// A member's answer to a GET, parsed as one of the API's documents.
     pub fn read<T: DeserializeOwned>(&self, node: &NodeRow, path: &str) -> Result<T, Failure> {
         typed(&self.ask(node, path)?)
     }
 
-    /// The same of several members, all at once, so that their timeouts overlap.
+    /// Reads a document from several members concurrently, so that their timeouts overlap.
     pub fn read_each<'a, T: DeserializeOwned + Send>(
         &self,
         nodes: impl Iterator<Item = &'a NodeRow>,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::Session;
 use crate::failure::Failure;
 
-/// How many: enough that the node always has one to answer while others are on their way.
+/// The default number of workers: enough that the node always has a request to answer while others are in transit.
 const WORKERS: usize = 8;
 
 /// Its threads end with the program, or when nobody waits for their results.
@@ -20,7 +20,8 @@ pub struct WorkerPool<J, R> {
 }
 
 impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
-    /// Connections like `session`; `work` does one job.
+    /// Starts the default number of workers, each with its own connection to the nodes of `session`. `work` does one
+    /// job.
     pub fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
@@ -28,7 +29,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
         Self::with_workers(WORKERS, session, work)
     }
 
-    /// The same with so many connections.
+    /// Starts this many workers.
     pub fn with_workers<W>(workers: usize, session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,

@@ -14,7 +14,7 @@ pub const NAME: &str = "torc";
 #[derive(Clone, Copy, Debug)]
 pub struct Account {
     uid: u32,
-    /// That of the group `torc`, in which the unit runs the node.
+    /// The id of the group `torc`, in which the unit runs the node.
     gid: u32,
 }
 
@@ -27,7 +27,7 @@ impl Account {
         Ok(id("passwd")?.zip(id("group")?).map(|(uid, gid)| Self { uid, gid }))
     }
 
-    /// Makes what is missing of it.
+    /// Creates the group and the user, where they are missing.
     ///
     /// # Errors
     /// What the system's tools say.
@@ -55,26 +55,26 @@ impl Account {
         Self::find()?.with_context(|| format!("the account {NAME} was made, but `getent passwd {NAME}` lacks it"))
     }
 
-    /// Makes it the owner of a file, unless it can read that already.
+    /// Makes the account the owner of a file, unless it can read the file already.
     ///
     /// # Errors
-    /// The file system's.
+    /// The file can't be examined, or its owner can't be changed.
     pub fn let_read(self, path: &Path) -> anyhow::Result<()> {
         let file = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
         let is_readable = file.uid() == self.uid || (file.gid() == self.gid && file.mode() & 0o040 != 0);
         if is_readable { Ok(()) } else { self.own(path) }
     }
 
-    /// Gives a file to its group. The owner stays, so the node can't change the file.
+    /// Gives a file to the account's group. The owner stays, so the node can't change the file.
     ///
     /// # Errors
-    /// The file system's.
+    /// The file's group can't be changed.
     pub fn share(self, path: &Path) -> anyhow::Result<()> {
         chown(path, None, Some(self.gid)).with_context(|| format!("cannot give {} to the group {NAME}", path.display()))
     }
 
     /// # Errors
-    /// The file system's.
+    /// The file's owner can't be changed.
     pub fn own(self, path: &Path) -> anyhow::Result<()> {
         chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
     }
@@ -90,7 +90,7 @@ fn id(database: &str) -> anyhow::Result<Option<u32>> {
 /// Refuses a data directory that holds files of somebody else.
 ///
 /// # Errors
-/// It is such a one, or no directory.
+/// The directory holds such files, or the path is no directory.
 pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<()> {
     let Ok(found) = fs::metadata(dir) else { return Ok(()) };
     let shown = dir.display();
@@ -102,7 +102,7 @@ pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<(
     Ok(())
 }
 
-/// False also if the data directory is missing.
+/// True if the data directory exists and holds anything but `lost+found`.
 ///
 /// # Errors
 /// It can't be listed.
@@ -111,14 +111,14 @@ pub fn has_files(dir: &Path) -> anyhow::Result<bool> {
         return Ok(false);
     }
     let mut entries = fs::read_dir(dir).with_context(|| format!("{} can't be the data directory", dir.display()))?;
-    // A fresh file system has that one.
+    // A fresh file system has `lost+found`.
     Ok(!entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")))
 }
 
 /// Makes a directory for the node alone, or hands an empty one over.
 ///
 /// # Errors
-/// The file system's.
+/// The directory can't be created, or given to the account.
 pub fn make_directory(dir: &Path, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
     if !dir.is_dir() {
         let folders = make_folders(dir.parent().unwrap_or(dir));

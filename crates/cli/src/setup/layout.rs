@@ -18,13 +18,13 @@ pub const STATE: &str = "/var/lib/torc";
 pub struct Layout {
     /// `None`: this machine.
     root: Option<PathBuf>,
-    /// Of the node on its machine, from 1.
+    /// The node's number on its machine, from 1.
     number: u16,
 }
 
 impl Layout {
     /// # Errors
-    /// It is that of this machine, which this process may not change.
+    /// Without `root`: this machine does not run Linux, or the process is not root.
     pub fn new(root: Option<&Path>) -> anyhow::Result<Self> {
         if root.is_none() {
             ensure!(
@@ -74,7 +74,7 @@ impl Layout {
         self.root.is_none()
     }
 
-    /// The test of sd_booted(3).
+    /// Whether systemd runs, by the test of sd_booted(3).
     pub fn has_systemd(&self) -> bool {
         self.is_of_this_machine() && Path::new("/run/systemd/system").is_dir()
     }
@@ -88,7 +88,7 @@ impl Layout {
         }
     }
 
-    /// The same for a path that may be below the root already.
+    /// Like [`Self::path`], for a path that may be below the root already.
     pub fn path_once(&self, path: &Path) -> PathBuf {
         match &self.root {
             Some(root) if path.starts_with(root) => path.to_owned(),
@@ -108,7 +108,7 @@ impl Layout {
 /// Makes a file with this mode, whatever the umask. It appears whole or not at all, and replaces no other.
 ///
 /// # Errors
-/// The file system's, with the path.
+/// The file exists or can't be written. The error names the path.
 pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) -> anyhow::Result<()> {
     let write = || {
         let folder = path.parent().unwrap_or(path);
@@ -128,7 +128,7 @@ pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) ->
 /// Gives a file a new content, whole or not at all. Its owner and mode stay, and so does a link to it.
 ///
 /// # Errors
-/// The file system's, with the path.
+/// The file can't be replaced. The error names the path.
 pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow::Result<()> {
     let write = || {
         let path = fs::canonicalize(path)?;
@@ -149,7 +149,7 @@ pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow
 /// Makes the folders that are missing so that the node's account may pass, whatever the umask.
 ///
 /// # Errors
-/// The file system's.
+/// A folder can't be created.
 pub fn make_folders(path: &Path) -> std::io::Result<()> {
     let missing = Vec::from_iter(path.ancestors().take_while(|folder| !folder.exists()));
     for folder in missing.into_iter().rev() {

@@ -208,7 +208,7 @@ fn apply(
     secrets.write(account, made)?;
     for Planned { layout, settings, unit } in nodes {
         account::make_directory(&settings.config.dir, account, made)?;
-        // systemd would make this one, but the node may be started by hand.
+        // systemd would create the state directory, but the node may be started by hand.
         let (state, socket) = (layout.state(), settings.config.admin_socket());
         if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
             account::make_directory(&state, account, made)?;
@@ -216,11 +216,11 @@ fn apply(
         if let Some(backups) = &settings.backups {
             backups.write(account, made, changed)?;
         }
-        // First: a repeated run takes a node that has its configuration for complete.
+        // The unit is written first, because a repeated run takes a node that has its configuration file for complete.
         unit.write(made, changed)?;
         match settings.file {
             ConfigFile::New => {
-                // The operator may add `secret`.
+                // Others may not read the file, because the operator may add `secret` to it.
                 layout::create(&layout.config(), settings.text.as_bytes(), 0o640, made)?;
                 account.map_or(Ok(()), |account| account.share(&layout.config()))?;
             }

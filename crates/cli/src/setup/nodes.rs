@@ -107,7 +107,7 @@ fn derive(first: &Settings, layout: &Layout) -> anyhow::Result<Settings> {
 }
 
 /// # Errors
-/// It would be made on another disk than the first node's, which is most likely the system's small one.
+/// The new directory would lie on another disk than the first node's, most likely the system's small one.
 fn directory_beside(first: &Path, layout: &Layout) -> anyhow::Result<PathBuf> {
     let mut name = first
         .file_name()

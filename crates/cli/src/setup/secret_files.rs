@@ -20,7 +20,7 @@ const LINE_BYTES_MAX: u64 = 4_096;
 
 #[derive(Debug, Default)]
 pub struct SecretFiles {
-    /// Each with its content, if it has yet to be made.
+    /// The files of secrets, each with its content if it has yet to be created.
     files: Vec<(PathBuf, Option<Secret>)>,
     /// The one that issues.
     token: Option<Token>,
@@ -49,7 +49,7 @@ impl SecretFiles {
             plan.is_source = is_new_token;
             let tokens = match held.or(given) {
                 Some(tokens) => tokens,
-                // It may be a member, and a new token would cut it off from the others.
+                // A node with data may be a member, and a new token would cut it off from the others.
                 None if account::has_files(&config.dir)? => {
                     plan.is_source = false;
                     let why = format!(
@@ -76,7 +76,7 @@ impl SecretFiles {
     }
 
     /// # Errors
-    /// The file system's.
+    /// A file can't be created, or made readable for the account.
     pub fn write(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
         for (path, content) in &self.files {
             if let Some(content) = content {

@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub enum State {
     Ready,
-    /// For what, in the node's words.
+    /// The node is not ready; the text is its own account of what it waits for.
     Waiting(String),
     NotStarted,
     /// It may run with its old settings. Why it was not restarted, if that was tried.
@@ -167,7 +167,7 @@ pub fn run(program: &str, words: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same, whatever its exit code.
+/// Runs one of the system's tools, and returns its output whatever its exit code.
 ///
 /// # Errors
 /// It can't be started.

@@ -19,14 +19,14 @@ pub const HEADING: &str = "# This node's settings. After a change, `torc serve -
 #[derive(Debug)]
 pub struct Settings {
     pub config: Config,
-    /// Of the configuration file, as it is to be.
+    /// The text that the configuration file is to have.
     pub text: String,
     pub file: ConfigFile,
     /// `None` without a `--backup-` flag.
     pub backups: Option<Backups>,
     /// What `--token-file` names, to be copied.
     pub token_source: Option<PathBuf>,
-    /// The same for `--password-file`.
+    /// What `--password-file` names, to be copied.
     pub password_source: Option<PathBuf>,
 }
 
@@ -39,7 +39,7 @@ pub enum ConfigFile {
 }
 
 impl Settings {
-    /// The environment does not count: the service would not have it.
+    /// Works out the node's settings. Environment variables are ignored, because the service would not have them.
     ///
     /// # Errors
     /// Every problem of the configuration and of its data directory.
@@ -95,7 +95,7 @@ impl Settings {
         })
     }
 
-    /// Those of a further node, which shares the first one's secrets and files of backups.
+    /// The settings of a further node, which shares the first one's secrets and files of backups.
     ///
     /// # Errors
     /// As [`Self::plan`].
@@ -213,7 +213,7 @@ fn machine_name(has_join: bool) -> anyhow::Result<String> {
     Ok(name.to_owned())
 }
 
-/// A node on loopback would join, and then be out of reach for its cluster.
+/// Refuses a node on loopback that joins other machines: it would join, and then be out of reach for its cluster.
 fn check_reach(config: &Config) -> anyhow::Result<()> {
     let is_loopback = |address: &str| {
         let host = split_address(address).map_or(address, |(host, _)| host);

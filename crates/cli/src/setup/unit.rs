@@ -11,10 +11,10 @@ use torc_host::config::Config;
 use super::layout::{self, CONFIG, Layout, STATE};
 
 const TEXT: &str = include_str!("torc.service");
-/// As the text names it.
+/// The program's path in the embedded unit.
 const PACKAGED_PROGRAM: &str = "/usr/bin/torc";
 const COPIED_PROGRAM: &str = "/usr/local/bin/torc";
-/// A new unit goes into the first.
+/// The folders in which an installed unit is looked for. A new unit goes into the first.
 const FOLDERS: [&str; 4] = [
     "/etc/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -94,7 +94,7 @@ impl Unit {
     }
 
     /// # Errors
-    /// The file system's.
+    /// A file can't be written.
     pub fn write(&self, made: &mut Vec<String>, changed: &mut Vec<String>) -> anyhow::Result<()> {
         for (path, content, mode) in &self.0 {
             // The further nodes of a machine have their template in common.
@@ -109,7 +109,7 @@ impl Unit {
     }
 }
 
-/// A masked unit is a link, and counts.
+/// The path of the installed unit of this name. A masked unit is a link, and counts as installed.
 fn installed(layout: &Layout, name: &str) -> Option<PathBuf> {
     let mut units = FOLDERS.iter().map(|folder| layout.path(folder).join(name));
     units.find(|unit| unit.symlink_metadata().is_ok())
@@ -137,7 +137,7 @@ fn runnable_program(layout: &Layout, files: &mut Vec<(PathBuf, Vec<u8>, u32)>) -
             program.display(),
             copy.display()
         ),
-        // The first node brings it for all.
+        // The first node's setup copies the program for all nodes.
         Err(_) if !layout.is_first() && installed(layout, UNIT).is_none() => {}
         Err(_) => files.push((copy.clone(), own, 0o755)),
     }

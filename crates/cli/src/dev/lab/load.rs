@@ -13,7 +13,7 @@ use torc_frontends::http::Problem;
 use super::{Machines, succeeded};
 
 const BUCKET: &str = "lab-load";
-/// Together they make 200 requests a second.
+/// The number of clients. Together they make 200 requests a second.
 const CLIENTS: u64 = 8;
 const REQUEST_EVERY: Duration = Duration::from_millis(40);
 const KEYS: u64 = 10_000;

@@ -26,7 +26,7 @@ use super::process::Process;
 use super::ready;
 pub use orders::{Act, Order};
 
-/// Above the cluster's base port.
+/// The lab's port, as an offset from the cluster's base port.
 const LAB_PORT: u16 = 9;
 const ORDERS_WAITING_MAX: usize = 16;
 
@@ -55,7 +55,7 @@ struct Node {
     entry: Entry,
     is_running: bool,
     is_paused: bool,
-    /// They end with the process.
+    /// The faults that are set at the node. They end with its process.
     faults: FaultSet,
 }
 
@@ -137,7 +137,7 @@ impl Lab {
         Ok((lab, received))
     }
 
-    /// The supervisor says what runs.
+    /// Updates the lab's list of nodes from the supervisor's processes.
     pub fn follow(&self, processes: &[Process]) {
         let mut nodes = self.machines.nodes();
         let mut faults = BTreeMap::from_iter(nodes.drain(..).map(|node| (node.entry.pid, node.faults)));

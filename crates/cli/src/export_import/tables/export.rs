@@ -22,7 +22,7 @@ use crate::terminal::note;
 
 /// With all that is added to it, a file's name stays within 255 bytes.
 const FILE_NAME_BYTES_MAX: usize = 200;
-/// It is in no table's name. In a file's name, a hash of the table's follows it.
+/// Separates a table's name from its hash in a file's name. No table's name contains it.
 pub const HASH_MARK: char = '~';
 
 /// The tables that the key may see, by the stems of their files in a backup.
@@ -38,7 +38,8 @@ pub fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
     }
 }
 
-/// Some file systems ignore case, and none takes the longest name of a table with an extension.
+/// Chooses a file stem for each table. A name gets a hash if it is too long for a file, or differs from another only in
+/// case, which some file systems ignore.
 fn by_stem(names: Vec<String>) -> BTreeMap<String, String> {
     let mut alike = BTreeMap::<String, usize>::new();
     for name in &names {

@@ -18,7 +18,7 @@ use crate::input::{gzip, unreadable};
 const LINE_BYTES_MAX: usize = 32 << 20;
 /// An item with more is sent with exponents instead of those zeros, or it might not fit a request.
 const PLAIN_BYTES_MAX: usize = 4 << 20;
-/// A schema file or a manifest.
+/// The largest schema file or manifest that is read.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
 pub struct Item {

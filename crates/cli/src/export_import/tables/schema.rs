@@ -33,7 +33,7 @@ pub fn beside(items: &Path) -> PathBuf {
 }
 
 impl Schema {
-    /// As the cluster has it; `None` if there is no such table.
+    /// The table's schema as the cluster has it; `None` if there is no such table.
     pub fn of_table(name: &str, session: &mut Session) -> Result<Option<Self>, Failure> {
         let named = json!({ "TableName": name });
         let mut all = match call(session, Intent::Read, "DescribeTable", &named) {
@@ -106,7 +106,7 @@ impl Schema {
         ttl["AttributeName"].as_str().filter(|_| is_on)
     }
 
-    /// DescribeTable's answer does not.
+    /// True if the schema describes the table's TTL. A plain DescribeTable answer does not.
     pub fn knows_ttl(&self) -> bool {
         self.0["TimeToLiveDescription"].is_object()
     }
@@ -168,7 +168,7 @@ impl Schema {
         request
     }
 
-    /// Those that these tables or indexes have as keys. A request may define no others.
+    /// The definitions of the attributes that these tables or indexes have as keys. A request may define no others.
     fn definitions(&self, owners: &[&Value]) -> Vec<Value> {
         let is_used = |definition: &&Value| {
             let mut keys = owners.iter().flat_map(|owner| list(&owner["KeySchema"]));

@@ -24,9 +24,9 @@ use crate::terminal::note;
 pub struct Source {
     pub(super) target: Target,
     pub(super) parts: Vec<Part>,
-    /// As the export has it.
+    /// The schema that the export has.
     pub(super) schema: Option<Schema>,
-    /// As the cluster had it before the import.
+    /// The table's schema in the cluster before the import.
     pub(super) existing: Option<Schema>,
     pub records: u64,
 }
@@ -41,7 +41,7 @@ pub(super) struct Part {
 }
 
 enum Content {
-    /// It is open only while it is read, since an export may have thousands.
+    /// A file that is open only while it is read, since an export may have thousands.
     Path(PathBuf),
     Pipe(Rereadable),
 }
@@ -76,7 +76,7 @@ impl Part {
         })
     }
 
-    /// From the start.
+    /// Reads the items from the start of the file.
     pub fn reader(&self) -> Result<Reader<'_>, Failure> {
         let content = match &self.content {
             Content::Path(path) => gzip::unpacked(File::open(path).map_err(|error| unreadable(&self.origin, &error))?),
@@ -110,7 +110,7 @@ impl Part {
 }
 
 impl Source {
-    /// Of `torc import BUCKET [FILE] [--table FILE]`. With a schema file the bucket may be left out.
+    /// The source of `torc import BUCKET [FILE] [--table FILE]`. With a schema file the bucket may be left out.
     pub fn of_arguments(
         first: &str,
         second: Option<&Path>,
@@ -160,7 +160,7 @@ impl Source {
         Self::checked(name, vec![part], schema, doubts, session)
     }
 
-    /// Of a backup of all buckets, whose settings say that the file holds `listed`.
+    /// The source of one table in a backup of all buckets, whose settings say that the file holds `listed`.
     pub fn of_backup(
         stem: &str,
         path: PathBuf,

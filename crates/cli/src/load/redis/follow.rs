@@ -71,7 +71,7 @@ pub fn run(
         is_in_transaction: false,
         written_at: now,
     };
-    // The server's offset at the last look.
+    // `goal` is the server's replication offset at the last check.
     let (mut goal, mut looked_at, mut said, mut is_stopping) = (source.offset()?, now, (None, now), false);
     loop {
         let is_idle = following.batch.is_empty();
@@ -256,7 +256,8 @@ impl Following<'_> {
         self.report.leave_out(&words[..words.len().min(2)].join(&b' '), why);
     }
 
-    /// `is_near`: all is applied that was written before the last look. `is_level`: before this one.
+    /// `is_near`: all writes before the previous check of the server's offset are applied. `is_level`: so are all
+    /// before the current check.
     fn state(&self, is_near: bool, is_level: bool) -> State {
         match (is_near, is_level && self.written_at.elapsed() >= QUIET_AFTER) {
             (_, true) => State::Quiet,

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::session::Session;
 use crate::terminal::{note, print_line};
 
-/// So many are named for each reason.
+/// How many of the omitted keys are named for each reason.
 const NAMED_MAX: usize = 20;
 /// Errors repeat sizes and names, so there may be any number of texts.
 const REASONS_MAX: usize = 100;

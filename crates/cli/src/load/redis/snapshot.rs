@@ -22,9 +22,10 @@ struct Loading<'a> {
     target: &'a mut Target,
     report: &'a mut Report,
     progress: ProgressMeter,
-    /// Of the window and the batch.
+    /// The database that the keys in `window` and `batch` belong to.
     database: u64,
-    /// Keys of one piece. The Redis port does not tell whether a bucket is split.
+    /// Sorts the keys that have a single piece by slot. It always does, because the Redis port does not tell whether a
+    /// bucket is split.
     window: SlotOrder<Encoded>,
     /// Each command, and whether it completes a key.
     batch: Vec<(Command, bool)>,

@@ -24,7 +24,7 @@ const ACKNOWLEDGE_EVERY: Duration = Duration::from_secs(1);
 const MARK_BYTES: usize = 40;
 
 pub struct Source {
-    /// For messages. It has no password.
+    /// The server's name for messages, without the password.
     pub name: String,
     address: Address,
     /// For questions beside the replication.
@@ -110,7 +110,7 @@ impl Source {
         })
     }
 
-    /// By database.
+    /// The number of keys in each database.
     pub fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
         let count = |line: &str| {
             let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
@@ -150,7 +150,7 @@ impl Source {
 
     fn handshake(&self) -> io::Result<Replica> {
         let mut connection = self.address.connect()?;
-        // Valkey sends the expiry of fields only to a replica of its own kind. Redis refuses the second one.
+        // Valkey sends the expiry of fields only to a replica that names a Valkey version. Redis refuses that command.
         connection.ask_all(&[
             command([&"REPLCONF", &"capa", &"eof"]),
             command([&"REPLCONF", &"version", &"9.0.0"]),

@@ -22,7 +22,7 @@ enum Chunk {
 pub struct Writer {
     chunks: Sender<io::Result<Chunk>>,
     memory_bytes: Arc<AtomicUsize>,
-    /// With its length.
+    /// The temporary file that is being written, and its length.
     file: Option<(Arc<File>, u64)>,
 }
 

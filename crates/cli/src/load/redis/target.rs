@@ -32,11 +32,12 @@ pub struct Target {
     /// The bucket that takes the one database.
     bucket: Option<String>,
     only: Option<u64>,
-    /// With the database that it has chosen.
+    /// The connection, and the database that it has selected.
     connection: Option<(Connection, Option<u64>)>,
     /// The databases that have got anything.
     used: BTreeSet<u64>,
-    /// A library belongs to a whole Redis, and here to a bucket. So each that is used gets all these commands.
+    /// The commands about function libraries. A library belongs to a whole Redis server, but here to a bucket, so each
+    /// bucket that is used gets them all.
     libraries: Vec<Command>,
     held_at: Instant,
     /// A key in each bucket that names the last batch of writes. Exports leave such names out.
@@ -163,7 +164,7 @@ impl Target {
         Ok(())
     }
 
-    /// Does work in a database's bucket. It is done again after each error, so it must bear that.
+    /// Runs `work` in a database's bucket. It is retried after errors, so it must be idempotent.
     pub fn with_retries<T>(
         &mut self,
         database: u64,

@@ -10,14 +10,14 @@ const TITLE_LINES_MAX: usize = 50;
 
 /// Where a table begins.
 pub struct Header {
-    /// Of the header in the text, or of the first row if the user has named the columns.
+    /// The byte offset of the header in the text, or of the first row if the user has named the columns.
     pub offset: usize,
-    /// The same as a line, from 1.
+    /// The line number at `offset`, from 1.
     pub line: u64,
     pub delimiter: u8,
     /// Spaces after a delimiter belong to it.
     pub drops_spaces: bool,
-    /// Says what is left out above it.
+    /// A note about the lines above the header, which are left out.
     pub title: Option<String>,
 }
 

@@ -16,7 +16,7 @@ use torc_core::base::limits::TTL_SECONDS_MAX;
 use objects::Objects;
 use table::Table;
 
-/// A row in its file: the largest value of any bucket, with room for escapes.
+/// The longest row in a file: the largest value of any bucket, with room for escapes.
 const ROW_BYTES_MAX: usize = 32 << 20;
 /// The beginning of a file, which shows its form and its header.
 const SAMPLE_BYTES: u64 = 1 << 20;
@@ -59,13 +59,13 @@ pub enum Shape {
 /// One key.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Where it begins, from 1.
+    /// The line on which the row begins, from 1.
     pub line: u64,
     /// Never empty.
     pub key: String,
     /// What the key gets.
     pub value: Value,
-    /// In seconds.
+    /// The time to live, in seconds.
     pub ttl: Option<u64>,
 }
 
@@ -83,7 +83,7 @@ pub enum Value {
 /// Why the file can't be loaded.
 #[derive(Debug)]
 pub struct Flaw {
-    /// From 1.
+    /// The line number, from 1.
     pub line: u64,
     /// The cause, and what to do.
     pub why: String,

@@ -29,12 +29,12 @@ pub struct Table<R> {
 
 struct Records<R> {
     reader: Reader<Recorder<R>>,
-    /// The latest.
+    /// The record that was read last.
     record: StringRecord,
-    /// For each of its cells.
+    /// Whether each cell of `record` was in quotes.
     is_quoted: Vec<bool>,
     has_quotes: bool,
-    /// Of the first byte that the recorder keeps.
+    /// The line number of the first byte that the recorder keeps.
     line: u64,
 }
 
@@ -275,7 +275,8 @@ impl<R: Read> Read for Recorder<R> {
         if self.kept.len() > ROW_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        // A line 0 comes first. Without it the reader would drop a byte order mark, and the texts would differ.
+        // An empty line is put first. Otherwise the CSV reader would drop a byte order mark, and its text would differ
+        // from the recorded one.
         let is_first = self.offset == 0 && self.kept.is_empty();
         let length = if is_first {
             b"\n".as_slice().read(buffer)?

@@ -155,7 +155,7 @@ fn delete(target: &str, words: &str, session: &mut Session) -> Result<(), Failur
     Failure::unless_all_know(&changed.unaware, "accept what was revoked")
 }
 
-/// For a change that only permits more.
+/// Warns of nodes that have not heard of a change. A warning is enough for a change that only permits more.
 fn warn_of_unaware(changed: &UserChanged, session: &Session) {
     if !changed.unaware.is_empty() && !session.json {
         let nodes = changed.unaware.join(", ");

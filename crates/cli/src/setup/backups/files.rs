@@ -25,7 +25,7 @@ const CA: &str = "/etc/torc/s3-ca.pem";
 
 #[derive(Debug, Default)]
 pub struct Files {
-    /// Those that the node reads, each with its new content, if it gets one.
+    /// The files that the node reads, each with its new content, if it gets one.
     files: Vec<(PathBuf, Option<Secret>)>,
     /// The file that the operator has named, if its key has yet to be made.
     new_key: Option<(PathBuf, Secret)>,
@@ -114,7 +114,7 @@ impl Files {
     }
 
     /// # Errors
-    /// The file system's.
+    /// A file can't be written, or given to the account.
     pub fn write(
         &self,
         account: Option<Account>,

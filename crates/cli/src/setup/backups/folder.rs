@@ -17,7 +17,7 @@ pub struct Folder {
 
 impl Folder {
     /// # Errors
-    /// It is a file, or neither it nor its parent is there.
+    /// The path is a file, or neither it nor its parent exists.
     pub fn plan(to: &str, layout: &Layout) -> anyhow::Result<Self> {
         let path = home::resolve(to).map_err(anyhow::Error::msg).context("--backup-to")?;
         let mut path = PathBuf::from_iter(std::path::absolute(path)?.components());
@@ -46,7 +46,7 @@ impl Folder {
     /// use it.
     ///
     /// # Errors
-    /// The file system's.
+    /// The folder can't be created, or given to the account.
     pub fn make(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
         let (path, parent) = (&self.path, self.path.parent().unwrap_or(&self.path));
         if !path.exists() {

@@ -100,7 +100,7 @@ impl Backups {
     }
 
     /// # Errors
-    /// The file system's.
+    /// The folder or a file can't be created, or given to the account.
     pub fn write(
         &self,
         account: Option<Account>,
